@@ -9,7 +9,7 @@ import (
 // Kind is the way in which a client reacts to errors and delays.
 type Kind string
 
-// The kinds of client. The first four take part in a Schedule, and the others in a Cancellation.
+// The kinds of client. The first five take part in a Schedule, and the others in a Cancellation.
 const (
 	// Orderly waits for each response, and omits the rest of its transaction after error 1213.
 	Orderly Kind = "orderly"
@@ -19,19 +19,21 @@ const (
 	Nesting Kind = "nests"
 	// Repeating runs its transaction again after error 1213, with or without a ROLLBACK in between.
 	Repeating Kind = "repeats"
+	// Holding uses a row lock as a mutex, and checks it with a ping or a query without tables.
+	Holding Kind = "holds a mutex"
 	// Abandoning closes its connection when a response is late, connects to the same node, and writes a newer value.
 	Abandoning Kind = "times out"
 	// Killed is the target of KILL or KILL QUERY from another session when a response is late.
 	Killed Kind = "is killed"
 )
 
-var allKinds = []Kind{Orderly, Ignoring, Nesting, Repeating, Abandoning, Killed}
+var allKinds = []Kind{Orderly, Ignoring, Nesting, Repeating, Holding, Abandoning, Killed}
 
-// reactingKinds are the kinds that GenerateReacting chooses from.
+// reactingKinds are the kinds whose transactions are transfers.
 var reactingKinds = []Kind{Ignoring, Nesting, Repeating}
 
-// maxAttempts is how often a repeating client runs a transaction. A change of master can cost two attempts, and a real
-// deadlock another.
+// maxAttempts is how often a repeating client runs a transaction. A change of master can cost three attempts: one each
+// for a query without tables, a read and a write.
 const maxAttempts = 4
 
 // ledger is the table in which each transfer increments one row near its beginning, and another before its COMMIT.

@@ -32,9 +32,13 @@ func Generate(random *rand.Rand, defaults Defaults) *Schedule {
 }
 
 // GenerateReacting is like Generate, but the first client and about half of the others react to errors. The number
-// selects the kind of the first client, so that any three consecutive numbers cover all of these kinds.
+// selects the kind of the first client, so that any four consecutive numbers cover all of these kinds.
 func GenerateReacting(random *rand.Rand, defaults Defaults, number int) *Schedule {
-	return generate(random, defaults, reactingKinds[number%len(reactingKinds)])
+	kind := number % (len(reactingKinds) + 1)
+	if kind == len(reactingKinds) {
+		return generateMutex(random, defaults)
+	}
+	return generate(random, defaults, reactingKinds[kind])
 }
 
 func generate(random *rand.Rand, defaults Defaults, kind Kind) *Schedule {

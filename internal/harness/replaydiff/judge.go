@@ -2,16 +2,14 @@ package replaydiff
 
 import (
 	"context"
-	"errors"
 	"slices"
-	"strings"
 	"time"
 )
 
 // Class is the outcome of a schedule.
 type Class string
 
-// The accepted outcomes. Each of the first four may include what the previous ones allow.
+// The accepted outcomes. Each of the first three may include what the previous ones allow.
 const (
 	// Equal is the result of the same schedule.
 	Equal Class = "equal"
@@ -20,9 +18,6 @@ const (
 	// Restarted is the result if the statements that were waiting at the fault begin there, in any order.
 	// Likewise, several waiting statements may resume in any order when a lock is released; see also variant.slowCommit.
 	Restarted Class = "waiters restarted"
-	// LaterSnapshot is the result if open transactions take their snapshots at the fault, provided that their earlier
-	// responses and their written rows stay the same.
-	LaterSnapshot Class = "later snapshot"
 	// Unstable is a result that first differs at a race that MySQL itself decides. It is not judged.
 	Unstable Class = "no stable reference"
 	// Possible is a result of a Cancellation that one server can give.
@@ -47,6 +42,8 @@ const (
 	MisplacedError Class = "misplaced error 1213"
 	// ForgottenLoss is a write or COMMIT that runs although only a read has reported the loss of its transaction.
 	ForgottenLoss Class = "forgotten loss"
+	// TwoHolders is a successful check of a mutex that a rival has got.
+	TwoHolders Class = "two holders of a mutex"
 	// Overwritten is an abandoned write that is stored after a later, acknowledged one.
 	Overwritten Class = "abandoned write overwrites"
 	// AbandonedRuns is a write that is stored although its client had left before any server could receive it.
@@ -57,7 +54,7 @@ const (
 
 // Wrong reports whether the outcome is a violation.
 func (c Class) Wrong() bool {
-	return !slices.Contains([]Class{Possible, Equal, RolledBack, Restarted, LaterSnapshot, Unstable}, c)
+	return !slices.Contains([]Class{Possible, Equal, RolledBack, Restarted, Unstable}, c)
 }
 
 // Verdict is the judgment of a result.
@@ -107,6 +104,9 @@ func (r *Result) violation() (class Class, reason string) {
 	if class, reason := r.checkTransfers(); class != "" {
 		return class, reason
 	}
+	if reason := r.checkMutex(); reason != "" {
+		return TwoHolders, reason
+	}
 	l := r.losses()
 	return l.class, l.reason
 }
@@ -129,9 +129,6 @@ func (s *search) try(variants []variant) error {
 			break
 		}
 		result, err := s.imitate(v)
-		if errors.Is(err, errImpossible) {
-			continue
-		}
 		if err != nil {
 			return err
 		}
@@ -145,8 +142,6 @@ func (s *search) try(variants []variant) error {
 
 func (v variant) class(observed *Result) Class {
 	switch l := observed.losses(); {
-	case len(v.renew) > 0:
-		return LaterSnapshot
 	case len(v.restart) > 0 || v.race.at != 0 || v.slowCommit:
 		return Restarted
 	case len(l.refusals) > 0 || len(l.victims) > 0 || len(v.lost) > 0:
@@ -166,37 +161,18 @@ func (r *Result) variants() (list []variant) {
 
 // variantsWithout returns the variants in which the transactions of the victims and of the lost sessions are rolled back.
 func (r *Result) variantsWithout(victims map[int]bool, lost []int) []variant {
-	var waiting, open []int
+	var waiting []int
 	for i, p := range r.atFault {
-		if victims[i] || slices.Contains(lost, i) {
-			continue
-		}
-		if p.waiting {
+		if p.waiting && !victims[i] && !slices.Contains(lost, i) {
 			waiting = append(waiting, r.next(i).step)
 		}
-		if p.open || (p.waiting && r.schedule.steps[r.next(i).step].begins) {
-			open = append(open, i)
-		}
 	}
-	renewals := subsets(open)
-	slices.Reverse(renewals[1:]) // it is most likely that all snapshots are later
 	var list []variant
 	if len(waiting) > 0 {
 		list = append(list, variant{lost: lost})
 	}
-	for _, renew := range renewals {
-		for _, restart := range permutations(waiting) {
-			list = append(list, variant{restart: restart, renew: renew, lost: lost})
-		}
-	}
-	if !slices.ContainsFunc(r.schedule.setup, func(text string) bool { return strings.Contains(text, triggerID) }) {
-		return list
-	}
-	for _, v := range list {
-		if len(v.renew) > 0 {
-			v.naturalIDs = true
-			list = append(list, v)
-		}
+	for _, restart := range permutations(waiting) {
+		list = append(list, variant{restart: restart, lost: lost})
 	}
 	return list
 }

@@ -33,12 +33,10 @@ func sample(id int64, idText, at string) *Result {
 
 func observedSample() *Result { return sample(1000017, "1000017", "2030-05-01 12:00:00.500000") }
 
-// imitateSample is a stock server on which a later snapshot reads 11, and a restarted waiter changes two rows.
+// imitateSample is a stock server on which a restarted waiter changes two rows.
 func imitateSample(observed *Result, v variant) *Result {
 	r := sample(1000010, "1000010", stepTime(0).Format(time.DateTime))
-	if len(v.renew) > 0 {
-		r.events[2].rows[0][0] = "11"
-	} else if len(v.restart) > 0 {
+	if len(v.restart) > 0 {
 		r.events[1].affected = 2
 	}
 	for step, refusal := range observed.losses().refusals {
@@ -60,7 +58,7 @@ func TestJudge(t *testing.T) {
 		{"an error at the fault", RolledBack, func(r *Result) { r.events[2].response, r.events[3].response = rollback, rollback }},
 		{"a commit after an error at a read", ForgottenLoss, func(r *Result) { r.events[2].response = rollback }},
 		{"a restarted waiter", Restarted, func(r *Result) { r.events[1].affected = 2 }},
-		{"a newer row", LaterSnapshot, func(r *Result) { r.events[2].rows[0][0] = "11" }},
+		{"a newer row", WrongResponse, func(r *Result) { r.events[2].rows[0][0] = "11" }},
 		{"an older row", WrongResponse, func(r *Result) { r.events[2].rows[0][0] = "9" }},
 		{"an error after continuing", MisplacedError, func(r *Result) { r.events[3].response = rollback }},
 		{"a waiter passes the holder", WrongWait, func(r *Result) { r.events[1].ended = r.fault }},
@@ -119,24 +117,38 @@ func TestSeedDeterminesSchedule(t *testing.T) {
 
 // A rival can change a row so that a read sees only another time.
 func TestLaterSnapshotCanShowOnlyInTime(t *testing.T) {
-	for read, want := range map[string]Class{"2030-05-01 12:00:02.500000": LaterSnapshot, "2030-05-01 12:00:03.500000": WrongTime} {
-		observed := observedSample()
-		rival := observed.events[1]
-		rival.sent = observed.events[0].received.Add(time.Second)
-		rival.received = rival.sent.Add(time.Second)
-		observed.events[2].rows[0][1] = read
-		observed.rows = nil
-		got, err := judge(observed, 0, func(v variant) (*Result, error) {
-			writer := 0
-			if len(v.renew) > 0 {
-				writer = rival.step
-			}
-			r := sample(1000010, "1000010", stepTime(writer).Format(time.DateTime))
-			r.rows = nil
-			return r, nil
-		})
-		if err != nil || got.Class != want {
-			t.Errorf("%s: got %q, %v; want %q\n%s", read, got.Class, err, want, got.Report)
+	observed := observedSample()
+	rival := observed.events[1]
+	rival.sent = observed.events[0].received.Add(time.Second)
+	rival.received = rival.sent.Add(time.Second)
+	observed.events[2].rows[0][1] = "2030-05-01 12:00:02.500000"
+	observed.rows = nil
+	got, err := judge(observed, 0, func(variant) (*Result, error) {
+		r := sample(1000010, "1000010", stepTime(0).Format(time.DateTime))
+		r.rows = nil
+		return r, nil
+	})
+	if err != nil || got.Class != WrongTime {
+		t.Errorf("got %q, %v; want %q\n%s", got.Class, err, WrongTime, got.Report)
+	}
+}
+
+func TestCheckOfMutexFailsAfterRivalHasGotIt(t *testing.T) {
+	const lock = "SELECT v FOR UPDATE"
+	for _, c := range []struct {
+		check response
+		want  Class
+	}{{response{}, TwoHolders}, {rollback, ""}} {
+		r := &Result{
+			schedule: &Schedule{sessions: []sessionPlan{{kind: Holding}, {kind: Holding}}, steps: []step{
+				{sql: lock, effect: lockingRead}, {sql: lock, effect: lockingRead, session: 1}, {protocol: pingOnly},
+			}},
+			events:  []*event{{step: 0, began: 1, ended: 1}, {step: 1, began: 2, ended: 3}, {step: 2, began: 4, ended: 4, response: c.check}},
+			fault:   3,
+			atFault: []position{{open: true, locked: true}, {waiting: true}},
+		}
+		if got, reason := r.violation(); got != c.want {
+			t.Errorf("check with %v: got %q: %s", c.check, got, reason)
 		}
 	}
 }

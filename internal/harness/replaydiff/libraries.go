@@ -8,6 +8,9 @@ import (
 
 // This file generates what database libraries send without being asked, and which changes the session.
 
+// askReadOnly is what Connector/J sends before each write.
+const askReadOnly = "SELECT @@session.transaction_read_only"
+
 // libraryUse is a transaction's body with the steps that precede and follow the transaction.
 type libraryUse struct{ before, body, after []step }
 
@@ -55,7 +58,7 @@ func (g *generator) limitRows() libraryUse {
 // statement has taken the snapshot.
 func (g *generator) describeTable() libraryUse {
 	describe := step{sql: "DESCRIBE " + pick(g, "$_a", "$_a", "$_a", "$_missing"), effect: inspection}
-	queries := slices.Repeat([]step{{sql: "SELECT @@session.transaction_read_only"}}, 8)
+	queries := slices.Repeat([]step{{sql: askReadOnly}}, 8)
 	return libraryUse{body: slices.Concat([]step{describe}, queries, []step{g.readAll(g.source), g.readAll(g.target)})}
 }
 

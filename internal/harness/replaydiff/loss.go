@@ -17,6 +17,8 @@ const (
 	pending
 	// reported means that a read has got error 1213. A client may ignore that, so a write or COMMIT must fail too.
 	reported
+	// replayed means that the transaction has continued with a later snapshot. It is lost at a statement that may show that.
+	replayed
 )
 
 // category groups the commands that are treated alike after the loss of a transaction.
@@ -26,8 +28,13 @@ const (
 	sessionCommand  category = iota // uses no table, and cannot end a transaction on one server
 	rollbackCommand                 // ROLLBACK of the whole transaction
 	beginCommand                    // commits an open transaction implicitly
-	lockingCommand                  // a write, a locking read or COMMIT
+	lockingCommand                  // a locking read or COMMIT
+	writeCommand                    // it can have a plain read in a view, a trigger or a function
 	readCommand                     // a plain read
+	// Programs check a mutex with a ping or a query without tables. That is a mutexCheck if the transaction held a row
+	// lock at the fault, and otherwise a checkCommand.
+	checkCommand
+	mutexCheck
 	// The text of a statement does not show what a stored program does. The proxy may therefore treat a call either
 	// by its effect, or as "any other statement". It must not let a write pass.
 	readingProgram
@@ -44,7 +51,10 @@ var transitions = map[loss]map[category]transition{
 		rollbackCommand: {normal: settled},
 		beginCommand:    {refused: settled},
 		lockingCommand:  {refused: settled},
+		writeCommand:    {refused: settled},
 		readCommand:     {refused: reported},
+		checkCommand:    {normal: pending, refused: pending},
+		mutexCheck:      {refused: pending},
 		readingProgram:  {refused: settled | reported},
 		writingProgram:  {refused: settled | reported},
 	},
@@ -54,8 +64,23 @@ var transitions = map[loss]map[category]transition{
 		beginCommand:    {normal: settled},
 		lockingCommand:  {refused: settled},
 		readCommand:     {normal: reported},
+		writeCommand:    {refused: settled},
+		checkCommand:    {normal: reported},
+		mutexCheck:      {normal: reported},
 		readingProgram:  {normal: reported, refused: settled},
 		writingProgram:  {refused: settled},
+	},
+	replayed: {
+		sessionCommand:  {normal: replayed},
+		rollbackCommand: {normal: settled},
+		beginCommand:    {normal: settled},
+		lockingCommand:  {normal: replayed},
+		writeCommand:    {normal: replayed, refused: settled},
+		readCommand:     {normal: replayed, refused: reported},
+		checkCommand:    {normal: replayed},
+		mutexCheck:      {normal: replayed},
+		readingProgram:  {normal: replayed, refused: settled | reported},
+		writingProgram:  {normal: replayed, refused: settled | reported},
 	},
 }
 
@@ -85,7 +110,9 @@ func (s step) category() category {
 		return readingProgram
 	case has("SELECT $_write(", "DO $_write(", "CALL "):
 		return writingProgram
-	case s.effect == write || s.effect == lockingRead:
+	case s.effect == write:
+		return writeCommand
+	case s.effect == lockingRead:
 		return lockingCommand
 	case s.effect == plainRead:
 		return readCommand
@@ -95,16 +122,24 @@ func (s step) category() category {
 		return rollbackCommand
 	case has("COMMIT") || strings.Contains(s.sql, "; COMMIT"):
 		return lockingCommand
+	case s.protocol == pingOnly, has("SELECT ", "DO ") && s.effect == control && s.protocol != prepareOnly && !s.isDriversQuestion():
+		return checkCommand
 	}
 	return sessionCommand
 }
+
+// isDriversQuestion reports whether drivers send the query within another call, and would hide the cause of its error.
+func (s step) isDriversQuestion() bool { return s.sql == askReadOnly || s.readsLastInsertID() }
 
 // losses is what the responses since the fault say about its effect on the sessions.
 type losses struct {
 	// victims are the sessions that the fault has closed, or whose transactions it has rolled back.
 	victims map[int]bool
-	// undecided are the sessions whose transactions have ended before any statement could show a loss.
+	// undecided are the sessions whose responses do not show whether the fault has rolled back their transactions. Either
+	// those have ended before any statement could show a loss, or a replayed one could have got the same error.
 	undecided []int
+	// failed are the sessions that have got error 1213 from the proxy.
+	failed map[int]bool
 	// refusals holds the accepted responses that only the proxy gives, by step. Any other response must also occur on
 	// the stock server.
 	refusals map[int]response
@@ -114,7 +149,7 @@ type losses struct {
 }
 
 func (r *Result) losses() losses {
-	l := losses{victims: map[int]bool{}, refusals: map[int]response{}}
+	l := losses{victims: map[int]bool{}, failed: map[int]bool{}, refusals: map[int]response{}}
 	for session := range r.atFault {
 		l.follow(r, session)
 	}
@@ -142,12 +177,18 @@ func (l *losses) follow(r *Result, session int) {
 			if e.unprepared {
 				c = sessionCommand
 			}
+			if c == checkCommand && r.atFault[session].locked {
+				c = mutexCheck
+			}
 			if e.probe != notProbed {
 				states = l.advance(states, readCommand, e.probe == probeRefused, session, e)
 				shown = true
 			}
-			shown = shown || (states&pending != 0 && c != sessionCommand && c != rollbackCommand)
+			shown = shown || (states&pending != 0 && c != sessionCommand && c != checkCommand && c != rollbackCommand)
 			states = l.advance(states, c, e.rolledBack(), session, e)
+			if st.ends || e.deadlocked() {
+				states &^= replayed
+			}
 		}
 	}
 	if p := r.atFault[session]; p.open && !p.empty && !shown && !l.victims[session] {
@@ -173,9 +214,14 @@ func (r *Result) losesTemporaryTable(session int) bool {
 
 // advance returns the states after a response, and records a refusal or a violation.
 func (l *losses) advance(states loss, c category, refused bool, session int, e *event) loss {
-	if refused && states&pending != 0 {
+	switch {
+	case !refused, states&pending == 0:
+	case (states&replayed).after(c, refused) != 0:
+		l.undecided = append(l.undecided, session)
+	default:
 		l.victims[session] = true
 	}
+	l.failed[session] = l.failed[session] || refused
 	if e.rolledBack() {
 		l.refusals[e.step] = e.response
 	}
@@ -189,7 +235,7 @@ func (l *losses) advance(states loss, c category, refused bool, session int, e *
 		l.reason = fmt.Sprintf("step %d must not get error 1213", e.step)
 	default:
 		l.class = ForgottenLoss
-		l.reason = fmt.Sprintf("step %d must get error 1213, because only a read has reported the loss of the transaction", e.step)
+		l.reason = fmt.Sprintf("step %d must get error 1213, because no write or COMMIT has reported the loss of the transaction", e.step)
 	}
 	return settled
 }
@@ -198,6 +244,9 @@ func (r *Result) statesAtFault(session int) loss {
 	p := r.atFault[session]
 	next := r.next(session)
 	waitsForRows := p.waiting && next != nil && r.schedule.steps[next.step].effect != namedLock
+	if p.snapshot {
+		return settled | pending | replayed
+	}
 	if (p.open && !p.empty) || waitsForRows || p.deadlocked {
 		return settled | pending
 	}
@@ -225,7 +274,7 @@ func (l *losses) explainsWarnings(r *Result, e *event) bool {
 func (r *Result) lastStatement(before *event) (last *event) {
 	for _, e := range r.events {
 		st := r.schedule.steps[e.step]
-		if e.began < before.began && st.session == r.schedule.steps[before.step].session && !st.keepsWarnings() {
+		if e.began < before.began && st.session == r.schedule.steps[before.step].session && (!st.keepsWarnings() || e.rolledBack()) {
 			last = e
 		}
 	}

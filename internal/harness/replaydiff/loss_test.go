@@ -11,7 +11,7 @@ import (
 // error 1213.
 func afterFault(statements ...string) *Result {
 	effects := map[string]effect{"UPDATE": write, "SELECT *": plainRead, "SELECT * FOR UPDATE": lockingRead, "CALL p()": write}
-	r := &Result{schedule: &Schedule{sessions: make([]sessionPlan, 1)}, fault: 1, atFault: []position{{open: true, wrote: true}}}
+	r := &Result{schedule: &Schedule{sessions: make([]sessionPlan, 1)}, fault: 1, atFault: []position{{open: true, wrote: true, locked: true}}}
 	for i, text := range statements {
 		text, refused := strings.CutSuffix(text, "!")
 		r.schedule.steps = append(r.schedule.steps, step{sql: text, effect: effects[text]})
@@ -38,7 +38,11 @@ func TestError1213IsAcceptedOnlyWhereOneServerCanGiveIt(t *testing.T) {
 		"ROLLBACK TO s!":                   MisplacedError,
 		"ROLLBACK!":                        MisplacedError,
 		"SHOW WARNINGS!":                   MisplacedError,
-		"SELECT 1!":                        MisplacedError,
+		"SELECT 1!, DO 1!, COMMIT!":        "",
+		"SELECT *!, SELECT 1, UPDATE!":     "",
+		"SELECT 1!, SELECT 1":              ForgottenLoss,
+		"SELECT 1, COMMIT!":                MisplacedError,
+		askReadOnly + "!":                  MisplacedError,
 		"SELECT *, UPDATE!":                MisplacedError,
 		"ROLLBACK, UPDATE!":                MisplacedError,
 		"UPDATE!, UPDATE!":                 MisplacedError,
@@ -52,6 +56,24 @@ func TestError1213IsAcceptedOnlyWhereOneServerCanGiveIt(t *testing.T) {
 	} {
 		if got := afterFault(strings.Split(story, ", ")...).losses().class; got != want {
 			t.Errorf("%s: got %q, want %q", story, got, want)
+		}
+	}
+}
+
+func TestReplayedTransactionIsLostOnlyWhereItsSnapshotCanShow(t *testing.T) {
+	for story, want := range map[string]Class{
+		"UPDATE, SELECT *!, UPDATE!":     "",
+		"SELECT *, SELECT 1, UPDATE!":    "",
+		"SELECT *, SELECT *!, COMMIT":    ForgottenLoss,
+		"SELECT *, COMMIT!":              MisplacedError,
+		"SELECT *, SELECT 1!":            MisplacedError,
+		"SELECT *, SELECT * FOR UPDATE!": MisplacedError,
+		"SELECT *, BEGIN, SELECT *!":     MisplacedError,
+	} {
+		r := afterFault(strings.Split(story, ", ")...)
+		r.atFault[0].snapshot = true
+		if l := r.losses(); l.class != want || (want == "" && l.victims[0]) {
+			t.Errorf("%s: got %+v, want %q", story, l, want)
 		}
 	}
 }
@@ -134,10 +156,13 @@ func sentBy(s *Schedule, fails func(step) bool) (sent []step) {
 }
 
 func TestClientsReactByTheirKinds(t *testing.T) {
-	for seed := range 300 {
+	for seed := range 400 {
 		s := GenerateReacting(rand.New(rand.NewPCG(uint64(seed), 0)), Defaults{}, seed)
 		if slices.ContainsFunc(sentBy(s, func(step) bool { return false }), step.conditional) {
 			t.Fatalf("seed %d: a client sends a conditional step without an error", seed)
+		}
+		if s.sessions[0].kind == Holding {
+			continue
 		}
 		fails := map[Kind]func(step) bool{
 			Ignoring:  func(st step) bool { return st.usesSavepoint() || st.sql == showWarnings },

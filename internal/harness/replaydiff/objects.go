@@ -16,9 +16,6 @@ const (
 // initialRows holds the keys of the rows that each table begins with.
 var initialRows = []int{3, 6, lastChosenID}
 
-// triggerID stands for the ID of a row that a trigger inserts.
-const triggerID = "/* ID */ NULL"
-
 // tableOptions avoid statistics that change in the background, and the cost of a file for each table.
 const tableOptions = " STATS_PERSISTENT = 0 TABLESPACE innodb_system"
 
@@ -123,8 +120,8 @@ func (g *generator) defineTriggers() {
 	if g.log {
 		g.define("CREATE TABLE $_log (id INT AUTO_INCREMENT, v INT, tag INT, PRIMARY KEY (%s))%s", pick(g, "id", "id, tag"), tableOptions)
 		g.define("INSERT INTO $_log VALUES (%d, 0, 0)", 3*idRange+lastChosenID)
-		g.define("CREATE TRIGGER $_audit %s ON $_a FOR EACH ROW INSERT INTO $_log VALUES (%s, NEW.v, NEW.tag)",
-			pick(g, "BEFORE INSERT", "AFTER INSERT", "AFTER UPDATE", "AFTER UPDATE"), triggerID)
+		g.define("CREATE TRIGGER $_audit %s ON $_a FOR EACH ROW INSERT INTO $_log VALUES (NULL, NEW.v, NEW.tag)",
+			pick(g, "BEFORE INSERT", "AFTER INSERT", "AFTER UPDATE", "AFTER UPDATE"))
 		g.tables = append(g.tables, "$_log")
 	}
 }

@@ -41,7 +41,7 @@ func (v variant) withRaces(observed *Result, until int) (list []variant) {
 		}
 		list = append(list, slices.Repeat([]variant{v}, raceRepetitions)...)
 		for _, order := range permutations(r.steps) {
-			list = append(list, variant{restart: v.restart, renew: v.renew, naturalIDs: v.naturalIDs, lost: v.lost, race: race{r.at, order}})
+			list = append(list, variant{restart: v.restart, lost: v.lost, race: race{r.at, order}})
 		}
 	}
 	v.slowCommit = true

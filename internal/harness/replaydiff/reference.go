@@ -22,21 +22,14 @@ type Reference struct {
 // variant is what the stock server does at the fault, besides rolling back the transactions that got an error.
 type variant struct {
 	restart []int // the steps of the waiting statements, in the order in which they begin again
-	renew   []int // the sessions whose transactions get a later snapshot
 	lost    []int // the undecided sessions whose transactions are rolled back; see losses
-	// naturalIDs lets triggers generate IDs although snapshots are renewed. Otherwise they choose negative ones, so
-	// that they do not consume the insert_id of a repeated statement; but then they lock other gaps.
-	naturalIDs bool
-	race       race
+	race    race
 	// slowCommit delays each commit, as replication does. Below REPEATABLE READ, InnoDB releases gap locks when it
 	// prepares a commit, so a waiter can then read before that commit is visible.
 	slowCommit bool
 }
 
 const releaseLocks = "DO RELEASE_ALL_LOCKS()"
-
-// errImpossible means that a variant is no valid execution of the schedule.
-var errImpossible = errors.New("the variant is impossible")
 
 // imitation is a run on the stock server that tries to reproduce an observed result.
 type imitation struct {
@@ -87,11 +80,7 @@ func (ref *Reference) imitate(parent context.Context, observed *Result, v varian
 }
 
 func (m *imitation) begin(ctx context.Context, ref *Reference) error {
-	idInTriggers := "NULL"
-	if len(m.renew) > 0 && !m.naturalIDs {
-		idInTriggers = "-1 - CAST(UUID_SHORT() % 1000000000 AS SIGNED) - 1000000" // leaves insert_id to the client's statement
-	}
-	if err := m.create(ctx, ref.Server, idInTriggers); err != nil {
+	if err := m.Create(ctx, ref.Server); err != nil {
 		return err
 	}
 	// On one server, SET GLOBAL does not affect open sessions. Runs with different defaults can thus share it.
@@ -121,13 +110,10 @@ func (m *imitation) executeStep(ctx context.Context, s *session, e *event) respo
 		return *s.warnings
 	}
 	var before []string
-	if st.begins && len(m.renew) > 0 {
-		before = append(before, saveSession)
-	}
 	if st.effect == write {
 		before = append(before, fmt.Sprint("SET timestamp = ", stepTime(e.step).Unix()))
 	}
-	if refused && refusal.rolledBack() {
+	if refused && refusal.rolledBack() && st.category() != checkCommand {
 		before = append(before, "ROLLBACK")
 	}
 	if refused && (refusal.lostCache() || m.observed.losesTemporaryTable(st.session)) {
@@ -166,11 +152,6 @@ func (m *imitation) imitateFault(ctx context.Context) error {
 	}
 	if err := m.rollBackVictims(ctx); err != nil {
 		return err
-	}
-	if len(m.renew) > 0 {
-		if err := m.renewSnapshots(ctx); err != nil {
-			return err
-		}
 	}
 	for s, saved := range warnings {
 		s.warnings = &saved

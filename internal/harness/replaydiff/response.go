@@ -65,6 +65,8 @@ type Result struct {
 type position struct {
 	open, wrote, waiting bool
 	empty                bool // the open transaction has done nothing, so it must continue
+	snapshot             bool // it may have a snapshot
+	locked               bool // it may hold a row lock that its client has asked for
 	// deadlocked means that a deadlock has rolled a transaction back, and that only errors have followed. An error has
 	// no status flags, so the proxy may report that rollback again.
 	deadlocked bool

@@ -5,7 +5,6 @@ import (
 	"database/sql"
 	"fmt"
 	"slices"
-	"strings"
 	"time"
 )
 
@@ -56,14 +55,8 @@ func NewRun(s *Schedule, name string) *Run {
 }
 
 // Create creates the schema and its objects.
-func (r *Run) Create(ctx context.Context, db *sql.DB) error { return r.create(ctx, db, "NULL") }
-
-func (r *Run) create(ctx context.Context, db *sql.DB, idInTriggers string) error {
-	var statements []string
-	for _, text := range r.schedule.setup {
-		statements = append(statements, strings.ReplaceAll(text, triggerID, idInTriggers))
-	}
-	return createSchema(ctx, db, r.name, statements)
+func (r *Run) Create(ctx context.Context, db *sql.DB) error {
+	return createSchema(ctx, db, r.name, r.schedule.setup)
 }
 
 func createSchema(ctx context.Context, db *sql.DB, name string, setup []string) error {
@@ -110,9 +103,16 @@ func (r *Run) RunToFault(ctx context.Context, server *sql.DB) error {
 	r.clock++
 	r.fault = r.clock
 	for _, s := range r.sessions {
-		wrote := slices.ContainsFunc(s.transaction, func(e *event) bool { return r.schedule.steps[e.step].effect == write })
-		empty := !slices.ContainsFunc(s.transaction, func(e *event) bool { return !r.schedule.steps[e.step].leavesEmpty() })
-		r.atFault = append(r.atFault, position{open: len(s.transaction) > 0, wrote: wrote, empty: empty, waiting: s.running != nil, deadlocked: s.deadlocked})
+		sent := func(condition func(step) bool) bool {
+			return slices.ContainsFunc(s.transaction, func(e *event) bool { return condition(r.schedule.steps[e.step]) })
+		}
+		r.atFault = append(r.atFault, position{
+			open: len(s.transaction) > 0, waiting: s.running != nil, deadlocked: s.deadlocked,
+			wrote:    sent(func(st step) bool { return st.effect == write }),
+			empty:    !sent(func(st step) bool { return !st.leavesEmpty() }),
+			snapshot: sent(step.mayTakeSnapshot),
+			locked:   slices.ContainsFunc(s.transaction, func(e *event) bool { return e.code == 0 && r.schedule.steps[e.step].locksRows() }),
+		})
 	}
 	return nil
 }

@@ -3,7 +3,8 @@
 // Generate returns a Schedule: the interleaved statements of a few sessions that share their tables. A Run executes
 // it on a cluster, whose master the caller changes at the schedule's fault. Reference.Judge then looks for an execution
 // on a stock server with the same responses, lock waits and final rows. Class lists the executions that it considers.
-// GenerateReacting adds clients that ignore errors, catch them or repeat their transactions, as libraries do.
+// GenerateReacting adds clients that ignore errors, catch them or repeat their transactions, as libraries do,
+// and clients that use a row lock as a mutex.
 //
 // A Cancellation has a client that times out or is killed while the master changes. Its outcome depends on timing, so
 // it is judged by a model of one server instead.
@@ -118,6 +119,22 @@ type step struct {
 
 // leavesEmpty reports whether a transaction has still done nothing after the step.
 func (s step) leavesEmpty() bool { return s.effect == control && !s.usesSavepoint() }
+
+// mayTakeSnapshot includes writes, which can read through a view, a trigger or a routine.
+func (s step) mayTakeSnapshot() bool {
+	return s.isolation == repeatableRead && (s.effect == plainRead || s.effect == inspection || s.effect == write || s.category() == readingProgram)
+}
+
+// locksRows reports whether the step asks for a lock on the rows of a shared table.
+func (s step) locksRows() bool {
+	switch s.effect {
+	case write:
+		return !strings.Contains(s.sql, "TEMPORARY TABLE")
+	case lockingRead:
+		return s.category() != readingProgram
+	}
+	return s.effect == plainRead && s.isolation == serializable
+}
 
 func (s step) usesSavepoint() bool {
 	return strings.Contains(s.sql, "SAVEPOINT") || strings.HasPrefix(s.sql, "ROLLBACK TO")

@@ -62,7 +62,8 @@ type kindTally struct {
 	clients int
 	// routes counts the clients by node and port, and verdicts by the class of their schedule.
 	routes, verdicts Counts
-	// outcomes counts transfers and cancellations. For orderly clients, it counts transactions.
+	// outcomes counts transfers and cancellations. For orderly clients, it counts transactions, and for
+	// holders of a mutex their checks.
 	outcomes Counts
 }
 
@@ -115,15 +116,16 @@ func (t *Tally) Add(r *Result, class Class, nodeLost bool) (closed []string) {
 
 func (t *Tally) addShares(r *Result, survives func(session int) bool) {
 	shares := &t.Orderly
-	if len(r.schedule.transfers) > 0 {
+	if r.schedule.sessions[0].kind != Orderly {
 		shares = &t.reacting
 	}
 	l := r.losses()
 	for i, p := range r.atFault {
-		if survives(i) && !slices.Contains(l.undecided, i) {
-			shares.open.add(p.open, !l.victims[i])
-			shares.Writers.add(p.wrote, !l.victims[i])
-			shares.waiters.add(p.waiting, !l.victims[i])
+		if survives(i) && (l.failed[i] || !slices.Contains(l.undecided, i)) {
+			continued := !l.victims[i] && !l.failed[i]
+			shares.open.add(p.open, continued)
+			shares.Writers.add(p.wrote, continued)
+			shares.waiters.add(p.waiting, continued)
 		}
 	}
 }
@@ -136,6 +138,8 @@ func (t *Tally) addOutcomes(r *Result) {
 	for _, e := range r.events {
 		st := r.schedule.steps[e.step]
 		switch {
+		case r.schedule.sessions[st.session].kind == Holding:
+			t.addCheck(st, e)
 		case st.transaction == 0 || st.transfer != 0:
 		case e.closed():
 			orderly["closed:"]++
@@ -146,6 +150,16 @@ func (t *Tally) addOutcomes(r *Result) {
 		case st.ends:
 			orderly["committed:"]++
 		}
+	}
+}
+
+func (t *Tally) addCheck(st step, e *event) {
+	switch outcomes := t.kinds[Holding].outcomes; {
+	case st.category() != checkCommand:
+	case e.code == 0:
+		outcomes["checks passed:"]++
+	default:
+		outcomes["checks failed:"]++
 	}
 }
 

@@ -141,8 +141,7 @@ func (r *round) addSchedule(number int, s *replaydiff.Schedule) {
 
 // selects reports whether a schedule takes part. In two of three schedules, it gives one follower's clients to the witness.
 func (r *round) selects(number int, s interface{ MoveToWitness(node int) }) bool {
-	// The number of a reacting schedule modulo 3 selects its first client, so it must not select the witness too.
-	if follower := (number + number/3) % 3; r.witness != nil && follower != 0 {
+	if follower := number % 3; r.witness != nil && follower != 0 {
 		s.MoveToWitness(follower)
 	}
 	return *onlySchedule < 0 || number == *onlySchedule
