@@ -5,6 +5,7 @@ import (
 	"slices"
 	"sync"
 	"sync/atomic"
+	"time"
 
 	"github.com/phxsql/phxsql/internal/mysql/wire"
 	"github.com/phxsql/phxsql/internal/proxy/order"
@@ -199,6 +200,7 @@ func (r *replayState) run(s *session, replay *state.Replay, epoch uint64) error 
 		err = replay.Run(d, state.Claim{
 			Offset:  s.migration.claim.clockOffset,
 			Join:    func(statements []order.Statement) []*order.Turn { return p.replayQueue(epoch).Join(s, statements) },
+			CatchUp: s.readLog, Changes: p.opt.Recovery,
 			Confirm: func() error { return d.stepClaim(epoch, true) },
 		})
 	}
@@ -223,6 +225,15 @@ func (r *replayState) run(s *session, replay *state.Replay, epoch uint64) error 
 		return errClaimFailed
 	}
 	return nil
+}
+
+// readLog waits until this node has read all committed transactions from the log.
+func (s *session) readLog() error {
+	opt := &s.port.proxy.opt
+	ctx, cancel := s.context(opt.RecoveryTime)
+	defer cancel()
+	_, err := opt.Programs.EffectsSince(ctx, new(statement.NameSet), time.Now())
+	return err
 }
 
 // replayQueue returns the order of this node's replays in an epoch. Its limits are within those of the phase.

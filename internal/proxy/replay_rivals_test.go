@@ -15,7 +15,7 @@ import (
 func (n *claimingNodes) continues(conn *sql.Conn) bool {
 	n.t.Helper()
 	defer conn.Close()
-	got := n.ask(conn, "SELECT 1 FROM k WHERE FALSE") + n.ask(conn, "ROLLBACK")
+	got := n.ask(conn, "SELECT 1 FROM k WHERE FALSE FOR SHARE") + n.ask(conn, "ROLLBACK")
 	if got != "" && !strings.HasPrefix(got, "error: Error 1213") {
 		n.t.Errorf("the session has got %s", got)
 	}

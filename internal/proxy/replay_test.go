@@ -49,6 +49,21 @@ func (n *claimingNodes) Unchanged(names []statement.Name, after uint64) bool {
 	})
 }
 
+func (n *claimingNodes) Since(after uint64) func(*statement.SnapshotReads) bool {
+	var changed []statement.Name
+	for name, at := range n.changed.Range {
+		if at.(uint64) > after {
+			changed = append(changed, name.(statement.Name))
+		}
+	}
+	if len(changed) == 0 {
+		return nil
+	}
+	return func(reads *statement.SnapshotReads) bool {
+		return slices.ContainsFunc(changed, func(name statement.Name) bool { return reads.HasTable(statement.NameOf("t"), name) })
+	}
+}
+
 func (n *claimingNodes) RedefinedAfter([]statement.Name, uint64) bool { return false }
 
 // logChange records a commit to each of the tables.

@@ -7,6 +7,7 @@ import (
 	"github.com/phxsql/phxsql/internal/platform/socket"
 	"github.com/phxsql/phxsql/internal/proxy/admission"
 	"github.com/phxsql/phxsql/internal/proxy/protocol"
+	"github.com/phxsql/phxsql/internal/proxy/state"
 	"github.com/phxsql/phxsql/internal/proxy/statement"
 )
 
@@ -36,13 +37,18 @@ func (d *dispatcher) migrateIfDraining() result {
 	return nextUnless(d.s.migration.handOff())
 }
 
-// checkSession refuses the command if a change of master has rolled back its transaction, or has lost its
-// prepared statement.
+// checkSession refuses the command if a change of master has rolled back its transaction, has moved the
+// snapshot that it reads, or has lost its prepared statement.
 func (d *dispatcher) checkSession() result {
-	if d.state.HasUnsettledLoss() { // the decision can wait for the catalog of stored programs
+	programs := d.s.port.proxy.opt.Programs
+	if d.state.HasUnsettledLoss() || d.state.HasMovedSnapshot() { // the decision can wait for the catalog of stored programs
 		socket.HandOff(d.s.socket)
 	}
-	return nextOrRefuse(d.command.CheckSession(d, d.s.port.proxy.opt.Programs))
+	if d.command.ReadsLaterCommit(programs) {
+		d.s.stages.replay.giveUp(d.s, state.ReplaySnapshot)
+		return refuse(&state.RolledBack)
+	}
+	return nextOrRefuse(d.command.CheckSession(d, programs))
 }
 
 // awaitDefinitions lets this node read the session's own CREATE PROCEDURE from the log, so that the later stages

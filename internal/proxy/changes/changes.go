@@ -1,11 +1,11 @@
 // Package changes records the log position at which each table was last changed. The splitting port
 // uses it to run a transaction's query on a follower. If the query's tables have not changed since
 // the transaction's snapshot, an up-to-date follower returns the same rows as that snapshot. A replay uses
-// it for the tables that a write has read without locks.
+// it for the tables that a write has read without locks, and for those that later reads must not see.
 //
-// Tables are identified by the hash of their name without the schema. A transaction whose tables
-// are unknown, such as XA COMMIT, counts as a change of all tables. The package also records
-// which objects the most recent DDL statements have changed.
+// Tables are identified by hashes of their names, and only Index.Since tells schemas apart. A
+// transaction whose tables are unknown, such as XA COMMIT, counts as a change of all tables. The
+// package also records which objects the most recent DDL statements have changed.
 package changes
 
 import (
@@ -49,17 +49,22 @@ type Index struct {
 	// definitions holds the newest statements. The index is the generation before the statement, modulo the length.
 	definitions [maxDefinitions]definition
 
-	tables   map[statement.Name]uint64 // the position of each table's last change
-	all      uint64                    // the position of the last change that may affect any table
-	listedAt uint64                    // the generation for which parents is valid
+	tables    map[statement.Name]uint64 // the position of each table's last change
+	qualified map[table]uint64          // the same for each schema
+	all       uint64                    // the position of the last change that may affect any table
+	listedAt  uint64                    // the generation for which parents is valid
 	// parents maps each table that foreign key actions can change to the tables that cause them.
-	parents map[statement.Name][]statement.Name
+	parents  map[statement.Name][]statement.Name
+	children map[table][]table // the reverse of parents
 }
 
 // New returns an empty index. The index knows nothing about earlier transactions, so the first call
 // of Record must mark all tables as changed. To do that, the caller must pass true for isStatement.
 func New(cascades Cascades) *Index {
-	return &Index{cascades: cascades, redefined: notify.NewWakeup(), missed: notify.NewWakeup(), tables: map[statement.Name]uint64{}}
+	return &Index{
+		cascades: cascades, redefined: notify.NewWakeup(), missed: notify.NewWakeup(),
+		tables: map[statement.Name]uint64{}, qualified: map[table]uint64{},
+	}
 }
 
 // Record adds a transaction at a log position. The parameter events holds the transaction's binary
@@ -72,7 +77,9 @@ func (x *Index) Record(position uint64, events []byte, isStatement bool) {
 	attributed := false
 	for event := range binlog.LeadingEvents(events) {
 		if m, ok := rowevent.ReadMapHead(event); ok {
-			x.tables[statement.NameOf(string(m.Name))], attributed = position, true
+			t := tableOf(string(m.Schema), string(m.Name))
+			x.tables[t.name], x.qualified[t] = position, position
+			attributed = true
 		}
 	}
 	if isStatement {
@@ -83,11 +90,15 @@ func (x *Index) Record(position uint64, events []byte, isStatement bool) {
 		for _, name := range d.names {
 			x.tables[name] = position
 		}
+		for _, t := range d.objects {
+			x.qualified[t] = position
+		}
 		attributed = !d.unknown
 	}
-	if !attributed || len(x.tables) > maxTables { // XA COMMIT and compressed transactions have no table maps
+	if !attributed || len(x.qualified) > maxTables { // XA COMMIT and compressed transactions have no table maps
 		x.all = position
 		clear(x.tables)
+		clear(x.qualified)
 	}
 }
 
@@ -155,27 +166,31 @@ func (x *Index) listParents(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	parents := map[statement.Name][]statement.Name{}
-	for parent, children := range cascades {
-		for _, child := range children {
-			for _, name := range possibleNames(child) {
-				parents[name] = append(parents[name], possibleNames(parent)...)
+	parents, children := map[statement.Name][]statement.Name{}, map[table][]table{}
+	for parentName, childNames := range cascades {
+		for _, parent := range possibleTables(parentName) {
+			for _, child := range possibleTables(childNames...) {
+				parents[child.name] = append(parents[child.name], parent.name)
+				children[parent] = append(children[parent], child)
 			}
 		}
 	}
 	x.mu.Lock()
 	defer x.mu.Unlock()
-	x.parents, x.listedAt = parents, generation
+	x.parents, x.children = parents, children
+	x.listedAt = generation
 	return nil
 }
 
-// possibleNames returns each table name that a text of the form schema.table can contain. There can
-// be several, because both names can contain dots.
-func possibleNames(qualified string) (names []statement.Name) {
-	for i := range len(qualified) {
-		if qualified[i] == '.' {
-			names = append(names, statement.NameOf(qualified[i+1:]))
+// possibleTables returns each table that texts of the form schema.table can stand for. There can
+// be several for one text, because both names can contain dots.
+func possibleTables(texts ...string) (tables []table) {
+	for _, text := range texts {
+		for i := range len(text) {
+			if text[i] == '.' {
+				tables = append(tables, tableOf(text[:i], text[i+1:]))
+			}
 		}
 	}
-	return names
+	return tables
 }

@@ -17,6 +17,8 @@ const maxDefinitions = 256
 type definition struct {
 	position uint64
 	names    []statement.Name // the tables, views and schemas that it changes
+	objects  []table          // the same with their schemas; a schema itself has no name
+	renames  bool             // it gives the rows of one table to another name
 	unknown  bool             // it may change any object
 	// logins is set if it may change what a session gets at its login, such as privileges.
 	logins bool
@@ -32,17 +34,20 @@ func definitionOf(position uint64, events []byte) definition {
 		d.unknown, d.logins = true, true
 	case parsed.Kind == ddl.Database:
 		d.names, d.logins = []statement.Name{statement.NameOf(parsed.Object().Schema)}, true
+		d.objects = []table{{schema: d.names[0]}}
 	default:
 		objects := append(slices.Clone(parsed.Objects), parsed.On, parsed.Exchanged)
 		for _, r := range parsed.Renames {
 			objects = append(objects, r.Old, r.New)
 		}
+		d.renames = len(parsed.Renames) > 0 || parsed.Exchanged.Name != ""
 		if parsed.Is(ddl.Drop, ddl.Trigger) {
 			d.names = append(d.names, statement.AnyTrigger)
 		}
 		for _, o := range objects {
 			if o.Name != "" {
 				d.names = append(d.names, statement.NameOf(o.Name))
+				d.objects = append(d.objects, tableOf(o.Schema, o.Name))
 			}
 		}
 	}

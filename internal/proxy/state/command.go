@@ -267,8 +267,8 @@ func (c *Command) NeedsThisServer() bool {
 // *wire.Error to send to the client. If the session must end, it returns an Obstacle.
 func (c *Command) CheckSession(conn Conn, programs Programs) error {
 	s, server := c.session, server{conn, c.session.caps}
-	if c.isRefusedForLoss(programs) {
-		return &RolledBack
+	if e := c.refusalForLoss(programs); e != nil {
+		return e
 	}
 	if err := s.last.raiseReplacement(server); err != nil {
 		return err

@@ -12,7 +12,8 @@ import (
 // RELEASE SAVEPOINT, and would then commit the rest of the transaction. The loss therefore has three stages:
 //
 //   - While it is pending, an empty transaction with the same characteristics and savepoints takes the place of the
-//     lost one. Statements that use only the session run in it.
+//     lost one. Statements that use only the session run in it. Programs use a row lock as a mutex, and check it with a
+//     ping or a query without tables. So these get error 1213 each time, unless the transaction held no lock.
 //   - It is reported when any other statement has got error 1213, unless one server could have given that error too. A
 //     plain read is an example: it must not run, because it would miss the transaction's writes. The client may not have
 //     understood that the transaction has ended, so its next write or COMMIT gets the error once more.
@@ -42,19 +43,31 @@ var RolledBack = wire.Error{
 // HasUnsettledLoss reports whether the loss of a transaction can still cause the refusal of a command.
 func (s *Session) HasUnsettledLoss() bool { return s.tx.lossPending || s.tx.told == lossReported }
 
-// isRefusedForLoss reports whether the command must get the error RolledBack.
-func (c *Command) isRefusedForLoss(programs Programs) bool {
+// errLostLock is the error for a check of a lost transaction's locks. Unlike RolledBack, it leaves the loss pending.
+var errLostLock = RolledBack
+
+// refusalForLoss returns the error that the command must get for a lost transaction, or nil.
+func (c *Command) refusalForLoss(programs Programs) *wire.Error {
+	tx := &c.session.tx
 	if !c.session.HasUnsettledLoss() {
-		return false
+		return nil
 	}
 	switch c.transactionUse(programs) {
 	case statement.UsesSession, statement.RollsBackTransaction:
-		return false
+		return nil
+	case statement.ChecksSession:
+		return &errLostLock
 	case statement.ReadsTables, statement.BeginsTransaction:
-		return c.session.tx.lossPending
+		if !tx.lossPending {
+			return nil
+		}
 	}
-	return true
+	return &RolledBack
 }
+
+// hidesLostLock reports whether the client may believe that it holds a row lock that it has lost. A transaction that only
+// a failed statement may have begun does not count.
+func (t *transaction) hidesLostLock() bool { return t.lossPending && t.active() && !t.lostNoLock }
 
 // settlesLoss reports whether the client can be expected to repeat its whole transaction if this command gets the error
 // RolledBack. A statement that only may write settles a loss that has already been reported, because a client that
@@ -70,9 +83,13 @@ func (c *Command) settlesLoss(programs Programs) bool {
 }
 
 // transactionUse classifies the command. Of several statements, the first one decides that could not run in the
-// current stage of the loss.
+// current stage of the loss, but a check only if there is no other.
 func (c *Command) transactionUse(programs Programs) statement.TransactionUse {
-	if code := c.Code(); (code != wire.ComQuery && code != wire.ComStmtExecute) || len(c.Analysis.Statements) == 0 {
+	tx, code := &c.session.tx, c.Code()
+	if code == wire.ComPing && tx.hidesLostLock() {
+		return statement.ChecksSession
+	}
+	if (code != wire.ComQuery && code != wire.ComStmtExecute) || len(c.Analysis.Statements) == 0 {
 		return statement.UsesSession
 	}
 	statements, text, mode := c.executedStatements()
@@ -80,12 +97,12 @@ func (c *Command) transactionUse(programs Programs) statement.TransactionUse {
 	if len(script.Statements) != len(statements) {
 		return statement.MayWriteTables
 	}
-	tx, effects := &c.session.tx, c.effectsOfPrograms(programs)
+	effects := c.effectsOfPrograms(programs)
 	combined := statement.UsesSession
 	for i := range statements {
 		switch use := statements[i].TransactionUse(script.Statements[i].Tokens(), effects, tx.autocommit() && i == 0); {
-		case use == statement.UsesSession:
-		case use == statement.ReadsTables && tx.told == lossReported && !tx.lossPending:
+		case use == statement.UsesSession, use == statement.ChecksSession && !tx.hidesLostLock():
+		case use == statement.ChecksSession, use == statement.ReadsTables && tx.told == lossReported && !tx.lossPending:
 			combined = use
 		case use == statement.RollsBackTransaction && tx.redefined && i+1 < len(statements): // see transaction.settleLoss
 			return statement.MayWriteTables
@@ -123,6 +140,7 @@ func (c *Command) effectsOfPrograms(programs Programs) statement.Effects {
 // characteristics of the lost one. If the placeholder may have other characteristics, that transaction is lost too.
 func (t *transaction) settleLoss() {
 	t.lossPending = t.lossPending && t.redefined && t.active()
+	t.lostNoLock = t.lossPending
 	t.mayHaveBegun = false
 	t.told = noLoss
 }

@@ -89,7 +89,7 @@ func (c *Command) recordRowCount(r *protocol.Result, kind statement.Kind) {
 func (c *Command) Prepared(id uint32, parameters int, warnings uint16) uint32 {
 	s := c.session
 	p := &prepared{id: id, parameters: parameters, settings: s.settings, analysis: statement.Unknown, notices: c.notices}
-	p.generation = s.split.generation
+	p.generation, p.preparedAt = s.split.generation, s.commands
 	if len(c.payload) < wire.MaxPayload {
 		p.text = string(c.payload[1:])
 		p.analysis = c.analyze(new(statement.Analysis), p.text, false)

@@ -179,7 +179,7 @@ func (o *Offload) checkTransaction() placement.Reason {
 		return ""
 	case t.active() && t.status&wire.StatusReadOnlyTransaction == 0, !t.active() && readOnly != "ON", strings.Contains(t.characteristics, "XA "):
 		return placement.Transaction
-	case t.active() && s.trackers.pending && s.split.snapshot.floor == 0:
+	case t.moved != nil, t.active() && s.trackers.pending && s.split.snapshot.floor == 0:
 		return placement.Snapshot
 	}
 	if _, level, ok := strings.Cut(t.characteristics, "ISOLATION LEVEL "); ok {

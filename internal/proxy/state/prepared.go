@@ -37,6 +37,7 @@ type prepared struct {
 
 	id         uint32 // the statement's ID on the current server
 	parameters int
+	preparedAt uint64    // Session.commands when the client prepared it
 	types      []byte    // the parameter types that the client last sent
 	boundIn    *settings // the settings under which the client last sent them; can be nil
 	unbound    bool      // the current server has not received the parameter types

@@ -64,6 +64,7 @@ func (r *Replay) lend(s step) (restore func()) {
 // RollBack must follow.
 func (r *Replay) Restore(conn Conn) error {
 	defer r.rewind()()
+	r.session.tx.lostNoLock = !slices.ContainsFunc(r.steps, func(p plannedStep) bool { return r.locks(&p) })
 	return r.session.restore(conn, true)
 }
 
@@ -73,6 +74,9 @@ type Claim struct {
 	Offset time.Duration
 	// Join returns a turn for each statement.
 	Join func([]order.Statement) []*order.Turn
+	// CatchUp waits until Changes has all transactions that have committed.
+	CatchUp func() error
+	Changes Changes
 	// Confirm is called last, and can still fail the replay.
 	Confirm func() error
 }
@@ -85,7 +89,7 @@ func (r *Replay) Run(conn Replayer, claim Claim) error {
 	settings := s.settings
 	undo := r.rewind()
 	untouched := s.held.untouched
-	s.tx.lossPending = false
+	s.tx.lossPending, s.tx.lostNoLock = false, false
 	if len(r.steps) > 0 && !tx.explicit() {
 		s.tx.status &^= inTransaction
 	}
@@ -93,6 +97,9 @@ func (r *Replay) Run(conn Replayer, claim Claim) error {
 	sameStatus := tx.mayHaveBegun || (s.tx.status^tx.status)&sessionStatus == 0
 	if refused(err) || (err == nil && (!sameStatus || !s.settings.equal(settings))) {
 		err = ReplayDiffers
+	}
+	if err == nil {
+		err = r.noteSnapshot(claim)
 	}
 	if err == nil {
 		err = claim.Confirm()

@@ -41,6 +41,9 @@ func (i isolation) locksReads() bool { return i == serializable || i == "" }
 type Changes interface {
 	// Unchanged reports whether nothing with one of the names has changed after a log position.
 	Unchanged(names []statement.Name, after uint64) bool
+	// Since returns a function that reports whether reads can show a change between a log position and this call. It
+	// returns nil if there is none.
+	Since(after uint64) func(*statement.SnapshotReads) bool
 }
 
 // CheckInputs returns ReplayChanged unless each write would store the same rows again. The record of changes must

@@ -18,6 +18,9 @@ type plannedStep struct {
 	variables  []string // the user variables that it may read
 	assigned   []statement.Assignment
 	reads      statement.Effects
+	snapshot   statement.SnapshotReads
+	// readsVariables is set if its own text may read a user variable, and routineReadsVariables if a routine may.
+	readsVariables, routineReadsVariables bool
 
 	// listsVariables marks a query for the user variables of all sessions, which Flyway sends in each migration. No
 	// snapshot or lock covers those rows, and no other server has the same ones.
@@ -59,7 +62,7 @@ func (s *Session) PlanReplay(t *Transcript, programs Programs) (*Replay, ReplayF
 		return nil, ReplayStatement
 	}
 	r := &Replay{session: s, transcript: t, isolation: s.isolation(), start: t.start}
-	if !r.knowsStart(programs) || !r.planSteps(programs) || !r.planVariables(programs) || r.keepsValueWithoutLock() {
+	if !r.knowsStart(programs) || !r.planSteps(programs) || !r.planVariables(programs) || !r.keepsVariableTypes() || r.keepsValueWithoutLock() {
 		return nil, ReplayStatement
 	}
 	return r, ""
@@ -196,10 +199,13 @@ func (c *Command) planAccess(p *plannedStep, tokens sqltext.Tokens, programs Pro
 	own.Uncertain = own.Uncertain || statement.IsSystemSchema(c.Schema) || cascades == "ON"
 	inputs, _ := c.inputs(programs)
 	inputs[0].Access = own
-	calls := slices.ContainsFunc(inputs, func(in *statement.Inputs) bool { return in.Access.Calls && in.Procedure == "" })
-	for _, in := range inputs {
-		if in.Procedure != "" && !calls { // a table or a column has its name
-			continue
+	used := usedInputs(inputs, own.Calls)
+	p.snapshot = statement.SnapshotReadsOf(tokens)
+	addSnapshotReads(&p.snapshot, used)
+	for _, in := range used {
+		if in.AnyVariable || len(in.Variables) > 0 || slices.ContainsFunc(in.Arguments, func(a statement.Argument) bool { return !isOutput(a, inputs) }) {
+			p.readsVariables = p.readsVariables || !in.Stored
+			p.routineReadsVariables = p.routineReadsVariables || in.Routine
 		}
 		if in.Procedure != "" {
 			p.procedures = append(p.procedures, statement.NameOf(in.Procedure))
@@ -214,6 +220,14 @@ func (c *Command) planAccess(p *plannedStep, tokens sqltext.Tokens, programs Pro
 		}
 	}
 	p.variables = append(p.variables, variablesOf(inputs)...)
+}
+
+// usedInputs omits the procedures unless the text or another program has a CALL. A table or a column then has their name.
+func usedInputs(inputs []*statement.Inputs, textCalls bool) []*statement.Inputs {
+	if textCalls || slices.ContainsFunc(inputs, func(in *statement.Inputs) bool { return in.Access.Calls && in.Procedure == "" }) {
+		return inputs
+	}
+	return slices.DeleteFunc(slices.Clone(inputs), func(in *statement.Inputs) bool { return in.Procedure != "" })
 }
 
 // anyVariable represents the user variables whose names are not known.

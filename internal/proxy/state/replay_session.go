@@ -8,6 +8,7 @@ import (
 
 	"github.com/phxsql/phxsql/internal/mysql/sqltext"
 	"github.com/phxsql/phxsql/internal/mysql/wire"
+	"github.com/phxsql/phxsql/internal/proxy/protocol"
 	"github.com/phxsql/phxsql/internal/proxy/statement"
 )
 
@@ -100,6 +101,36 @@ func (r *Replay) planVariable(p *plannedStep, name string, programs Programs) bo
 	}
 	r.variables = append(r.variables, p.earlier[i])
 	return true
+}
+
+// keepsVariableTypes reports whether each write converts its user variables as it did before. A prepared statement
+// keeps the type that a variable had at its preparation, and a routine keeps that of its first call in the session. If
+// @rate was 1 then and is 1.75 now, the write stores 2, but its replay would store 1.75.
+//
+// The types are certain if the statement was prepared just before a step, and the replay prepares it with the same values.
+// It prepares a closed statement before each step, and the others before the first.
+func (r *Replay) keepsVariableTypes() bool {
+	assigns := slices.ContainsFunc(r.steps, func(p plannedStep) bool { return len(p.assigned) > 0 })
+	preparedWithin := map[*prepared]bool{}
+	for i := range r.steps {
+		p := &r.steps[i]
+		preparedWithin[p.prepared] = preparedWithin[p.prepared] || p.justPrepared
+		switch {
+		case !p.stores:
+		case p.routineReadsVariables:
+			return false
+		case p.prepared == nil, !p.readsVariables, !assigns && preparedWithin[p.prepared]:
+		case !p.justPrepared, r.isOpen(p.step):
+			return false
+		}
+	}
+	return true
+}
+
+// isOpen reports whether the client still has a step's prepared statement.
+func (r *Replay) isOpen(s step) bool {
+	id, _ := protocol.StatementID(r.transcript.bytes(s.payload))
+	return r.session.prepared.byID[id] != nil
 }
 
 // knowsStart reports whether the settings that the transaction began with are certain, and can be restored.

@@ -24,6 +24,9 @@ type transaction struct {
 	// another transaction after it has been told of the first.
 	lossPending bool
 	told        lossReport
+	lostNoLock  bool // the lost transaction is known to have held no row lock
+	// moved is set if a replay has given the transaction a snapshot with further commits; see replay_snapshot.go.
+	moved *movedSnapshot
 	// redefined is set if the session variable transaction_isolation or transaction_read_only has
 	// changed during the open transaction. The open transaction keeps the former values.
 	redefined bool
@@ -64,6 +67,7 @@ func (t *transaction) reported(status uint16) {
 	t.status = status
 	if !t.active() {
 		t.rechecked = 0
+		t.moved = nil
 	}
 	t.mayHaveBegun = t.mayHaveBegun && t.lossPending // the current server cannot remove a doubt about the previous one
 	t.mayHaveEnded = false
@@ -85,6 +89,7 @@ func (t *transaction) apply(s *statement.Statement, result outcome) {
 	switch {
 	case result == succeeded && (s.Kind == statement.Commit || s.Kind == statement.Rollback || s.Begins):
 		t.savepoints = savepoints{}
+		t.moved = nil
 		t.settleLoss()
 	case t.told == lossSettled && result == failed && s.Kind == statement.Show && s.Name != "":
 		t.told = lossReported
@@ -172,6 +177,8 @@ func (t *transaction) retrack(server server, before transaction) error {
 // was lost, restore opens an empty transaction as a placeholder. One that a statement has begun is left to its replay.
 func (t *transaction) restore(server server, replays bool) error {
 	t.lossPending = t.lossPending || (t.open() && !t.empty())
+	t.lostNoLock = t.lostNoLock && t.lossPending
+	t.moved = nil
 	statements := t.statements()
 	if t.active() && t.redefined { // the session's default may differ from the access mode of its transaction
 		statements = slices.Insert(statements, 0, t.accessMode())

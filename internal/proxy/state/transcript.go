@@ -27,12 +27,13 @@ const (
 	ReplaySessionLost ReplayFailure = "session_lost" // its session could not migrate
 	ReplayChanged     ReplayFailure = "changed"      // a table may have changed that its locks did not protect
 	ReplayBlocked     ReplayFailure = "blocked"      // it waited for a lock of another replayed transaction
+	ReplaySnapshot    ReplayFailure = "snapshot"     // after its replay, a read could have shown that its snapshot is later
 )
 
 // ReplayFailures lists all reasons.
 var ReplayFailures = [...]ReplayFailure{
 	ReplayOff, ReplayStatement, ReplayError, ReplayLimit, ReplayDiffers, ReplayLate, ReplayRepeated, ReplayInterrupted, ReplaySessionLost,
-	ReplayChanged, ReplayBlocked,
+	ReplayChanged, ReplayBlocked, ReplaySnapshot,
 }
 
 const (
@@ -57,13 +58,14 @@ type Transcript struct {
 	texts, responses int // in bytes; texts counts what the steps keep alive, such as prepared statements
 
 	// These fields belong to the current command.
-	class    commandClass
-	began    time.Time
-	digest   protocol.Digest
-	log      LogPositions
-	before   sessionPoint // only for classSession
-	earlier  []earlierVariable
-	longData [][]byte
+	class        commandClass
+	began        time.Time
+	digest       protocol.Digest
+	log          LogPositions
+	before       sessionPoint // only for classSession
+	earlier      []earlierVariable
+	longData     [][]byte
+	justPrepared bool
 }
 
 // LogPositions says which part of the replicated log certainly precedes a command.
@@ -90,6 +92,7 @@ type step struct {
 	affected           uint64
 	failed, duplicates bool
 	guarded            bool // the session held a named lock
+	justPrepared       bool // no statement has run between its preparation and this execution
 	lockFollows        bool // a command of classLock has come before the next step
 }
 
@@ -218,6 +221,7 @@ func (t *Transcript) Begin(c *Command, payload []byte, log LogPositions) (wantsP
 func (t *Transcript) keepInputs(c *Command) {
 	if c.prepared != nil {
 		t.longData = c.prepared.longData
+		t.justPrepared = c.prepared.preparedAt == c.session.commands
 	}
 	if all := c.Analysis.Statements; len(all) == 1 && len(all[0].Assigned) > 0 {
 		t.earlier = c.session.earlierVariables(all[0].Assigned)
@@ -337,7 +341,7 @@ func (t *Transcript) add(p *prepared, after *point) {
 		s.row = t.keep(t.digest.LastRow)
 	}
 	if p != nil {
-		s.types = t.keep(p.types)
+		s.types, s.justPrepared = t.keep(p.types), t.justPrepared
 		t.texts += len(p.text)
 	}
 	t.addSessionChanges(&s, after)

@@ -31,6 +31,8 @@ type Access struct {
 	Tables []Name
 	// Targets are the tables whose column defaults it may store, and those that a program updates.
 	Targets []Table
+	// Snapshot is not set for SHOW; see SnapshotReadsOf.
+	Snapshot SnapshotReads
 }
 
 // Add includes the access of a program that the text may use. Its targets are left out, because they have another
@@ -73,6 +75,7 @@ func accessOfProgram(body sqltext.Tokens, kind ddl.Kind) Access {
 	}
 	if kind == ddl.View { // the server does not store a view's locking clause
 		a.read(body, false)
+		a.Snapshot.plainRead(body)
 	}
 	a.SetsInsertID = (procedure || kind == ddl.View) && setsInsertID(body)
 	a.compact()
@@ -98,7 +101,7 @@ var committingWords = []string{
 }
 
 func (a *Access) compact() {
-	for _, names := range []*[]Name{&a.Names, &a.Unlocked, &a.NeedGaps, &a.Tables} {
+	for _, names := range []*[]Name{&a.Names, &a.Unlocked, &a.NeedGaps, &a.Tables, &a.Snapshot.Tables, &a.Snapshot.Schemas} {
 		*names = sortedNames(*names)
 	}
 }
@@ -108,6 +111,7 @@ func (a *Access) statement(s sqltext.Tokens, reported bool) {
 	a.Names = append(a.Names, identifiers(s)...)
 	a.Calls = a.Calls || findKeyword(s, "call") >= 0
 	a.Uncertain = a.Uncertain || IsUncertain(s)
+	a.Snapshot.qualifiers(s)
 	verb := -1
 	lockingRead := false
 	for i := range s {
@@ -131,6 +135,9 @@ func (a *Access) statement(s sqltext.Tokens, reported bool) {
 	// A client's write locks the rows of its subqueries.
 	locked := (reported && verb >= 0) || (lockingRead && locksAllTables(s))
 	a.read(s[query:], locked && !escapesLocks(s))
+	if !locked && namesTable(s[query:]) {
+		a.Snapshot.plainRead(s[query:])
+	}
 }
 
 // locksAllTables reports whether the locking clause of a statement covers every table that the statement reads. A
@@ -165,6 +172,9 @@ func (a *Access) write(s sqltext.Tokens, reported bool) {
 	a.Tables = append(a.Tables, NameOf(name))
 	if s.Is(0, "insert", "replace") || (s.Is(0, "update") && (!reported || findKeyword(s, "default") >= 0)) {
 		a.Targets = append(a.Targets, Table{schema, name})
+	}
+	if !reported && s.Is(0, "update", "delete") && joinsTables(s) {
+		a.Snapshot.plainRead(s)
 	}
 	switch {
 	case s.Is(0, "insert", "replace"):

@@ -28,9 +28,9 @@ type Inputs struct {
 	FinalCommit FinalCommit
 	// NewColumns are the columns of the new row that a BEFORE INSERT trigger mentions.
 	NewColumns []string
-	// Stored and Access are set for a stored program.
-	Stored bool
-	Access Access
+	// Stored and Access are set for a stored program, and Routine for a procedure or a function.
+	Stored, Routine bool
+	Access          Access
 }
 
 // Argument is a user variable that is passed to a procedure.

@@ -109,6 +109,7 @@ func (p *Program) follow(t sqltext.Tokens, d ddl.Statement) {
 		f.program(body)
 	}
 	f.Stored = true
+	f.Routine = d.Kind == ddl.Procedure || d.Kind == ddl.Function
 	f.Access = accessOfProgram(body, d.Kind)
 	if d.Kind == ddl.Procedure {
 		f.Procedure = t.At(d.Next - 1).Lower()

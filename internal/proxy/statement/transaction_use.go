@@ -15,6 +15,8 @@ const (
 	// UsesSession is for a statement that neither reads a table nor ends the transaction, such as SAVEPOINT. One
 	// server never reports a deadlock for it, so client libraries ignore or mistake that error.
 	UsesSession TransactionUse = iota
+	// ChecksSession is for a query without tables. Programs send one, or a ping, to check that they still hold a lock.
+	ChecksSession
 	// ReadsTables is for a query that locks no rows.
 	ReadsTables
 	// MayWriteTables is for a statement that is not known to belong to another class.
@@ -47,13 +49,16 @@ func (s *Statement) TransactionUse(t sqltext.Tokens, programs Effects, autocommi
 			return WritesOrCommits
 		}
 		return useOfExpressions(t, programs)
-	case Select, Update, Kill:
+	case Select, Update:
+		use := useOfExpressions(t, programs)
+		if use == UsesSession && s.Lock == nil && !isDriversQuestion(t) { // a refusal must not keep a named lock from being released
+			return ChecksSession
+		}
+		return use
+	case Kill:
 		return useOfExpressions(t, programs)
 	case Show:
-		if !t.Is(0, "show", "explain", "describe", "desc") || findKeyword(t, "select", "analyze") < 0 {
-			return UsesSession
-		}
-		return min(useOfExpressions(t, programs), MayWriteTables)
+		return min(useOfExpressions(shownExpressions(t), programs), MayWriteTables)
 	case Other:
 		if s.Begins {
 			return BeginsTransaction
@@ -63,6 +68,17 @@ func (s *Statement) TransactionUse(t sqltext.Tokens, programs Effects, autocommi
 		}
 	}
 	return MayWriteTables
+}
+
+// shownExpressions returns the part of a statement of the kind Show that can read tables or call functions.
+func shownExpressions(t sqltext.Tokens) sqltext.Tokens {
+	switch where := t.Find(0, "where"); {
+	case t.Is(0, "show") && where > 0:
+		return t[where:]
+	case t.Is(0, "explain", "describe", "desc") && !DescribesTable(t):
+		return t
+	}
+	return nil
 }
 
 // useOfCall never returns ReadsTables, because a procedure that changes no data can still commit.
@@ -85,6 +101,27 @@ func useOfExpressions(t sqltext.Tokens, programs Effects) TransactionUse {
 		return ReadsTables
 	}
 	return UsesSession
+}
+
+// Drivers ask for these values within another call of the application, and replace an error by one of their own. For
+// example, Connector/J reads transaction_read_only before each write, so the application would never see error 1213.
+var (
+	driversVariables = []string{
+		"transaction_read_only", "tx_read_only", "transaction_isolation", "tx_isolation", "auto_increment_increment", "identity", "last_insert_id",
+	}
+	driversFunctions = []string{"last_insert_id", "row_count", "found_rows"}
+)
+
+// isDriversQuestion reports whether each column of a query is one of driversVariables or driversFunctions.
+func isDriversQuestion(t sqltext.Tokens) bool {
+	isOther := func(column sqltext.Tokens) bool {
+		name := 1
+		if column.Is(1, "session", "local") && column.Is(2, ".") {
+			name = 3
+		}
+		return !(column.Is(0, "@@") && column.Is(name, driversVariables...)) && !(column.Is(0, driversFunctions...) && column.Match(1, "(", ")"))
+	}
+	return t.Is(0, "select") && !slices.ContainsFunc(t[1:].Split(","), isOther)
 }
 
 // namesTable reports whether a statement may name a table other than DUAL.

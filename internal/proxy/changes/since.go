@@ -1,0 +1,108 @@
+package changes
+
+import (
+	"maps"
+	"slices"
+
+	"github.com/phxsql/phxsql/internal/proxy/statement"
+)
+
+// maxChanged limits the tables that a result of Since lists. Beyond it, all tables count as changed.
+const maxChanged = 4096
+
+// table identifies a table, a view or a routine.
+type table struct{ schema, name statement.Name }
+
+func tableOf(schema, name string) table {
+	return table{statement.NameOf(schema), statement.NameOf(name)}
+}
+
+// accountSchema has the tables that account statements change.
+var accountSchema = statement.NameOf("mysql")
+
+// interval holds what the transactions between two log positions have changed.
+type interval struct {
+	index      *Index
+	generation uint64 // at its end
+	tables     []table
+	schemas    []statement.Name // those with changed definitions
+}
+
+// Since returns a function that reports whether reads can show a transaction that follows a log
+// position and has been recorded by now. It returns nil if there is no such transaction. Later
+// transactions do not count, unless they rename a table.
+func (x *Index) Since(after uint64) func(*statement.SnapshotReads) bool {
+	x.mu.Lock()
+	defer x.mu.Unlock()
+	in, changed := interval{index: x, generation: x.Generation()}, map[table]bool{}
+	for t, position := range x.qualified {
+		if position > after {
+			changed[t] = true
+		}
+	}
+	complete := in.addDefinitions(after)
+	switch {
+	case x.all > after, !complete:
+		return (*statement.SnapshotReads).Any
+	case len(changed) == 0 && len(in.schemas) == 0:
+		return nil
+	case !x.addCascades(changed), len(changed) > maxChanged:
+		return (*statement.SnapshotReads).Any
+	}
+	in.tables = slices.Collect(maps.Keys(changed))
+	return in.showsIn
+}
+
+// addDefinitions returns false if the index has forgotten some of the statements after the
+// position. The caller holds the index's mu.
+func (in *interval) addDefinitions(after uint64) bool {
+	oldest := in.generation - min(in.generation, maxDefinitions)
+	for g := oldest; g < in.generation; g++ {
+		d := &in.index.definitions[g%maxDefinitions]
+		switch {
+		case d.position <= after:
+			continue
+		case g == oldest && g > 0:
+			return false
+		case d.logins:
+			in.schemas = append(in.schemas, accountSchema)
+		}
+		for _, t := range d.objects {
+			in.schemas = append(in.schemas, t.schema)
+		}
+	}
+	return true
+}
+
+// addCascades adds the tables that foreign key actions may have changed. A table whose definition
+// is newer than the list of foreign keys may have any parent. The result is false if those tables
+// are not known. The caller holds mu.
+func (x *Index) addCascades(changed map[table]bool) bool {
+	unknown := x.anySince(x.listedAt, func(d *definition) bool {
+		for _, t := range d.objects {
+			changed[t] = true
+		}
+		return d.unknown
+	})
+	for pending := slices.Collect(maps.Keys(changed)); len(pending) > 0; pending = pending[1:] {
+		for _, child := range x.children[pending[0]] {
+			if !changed[child] {
+				changed[child] = true
+				pending = append(pending, child)
+			}
+		}
+	}
+	return !unknown
+}
+
+func (in *interval) showsIn(reads *statement.SnapshotReads) bool {
+	isRead := func(t table) bool { return reads.HasTable(t.schema, t.name) }
+	if slices.ContainsFunc(in.tables, isRead) || (reads.Dictionary && slices.ContainsFunc(in.schemas, reads.HasSchema)) {
+		return true
+	}
+	x := in.index
+	x.mu.Lock()
+	defer x.mu.Unlock()
+	return len(reads.Tables) > 0 &&
+		x.anySince(in.generation, func(d *definition) bool { return d.unknown || (d.renames && slices.ContainsFunc(d.objects, isRead)) })
+}

@@ -1,0 +1,114 @@
+package statement
+
+import (
+	"slices"
+	"strings"
+
+	"github.com/phxsql/phxsql/internal/mysql/sqltext"
+)
+
+// SnapshotReads says what a text may read from the snapshot of a REPEATABLE READ transaction.
+// Locking reads, and the subqueries of a client's write, see the latest rows instead.
+type SnapshotReads struct {
+	// Tables includes the tables whose rows it may read, and can have any identifier of the text.
+	Tables []Name
+	// Dictionary is set if it may read definitions, as INFORMATION_SCHEMA and SHOW do.
+	Dictionary bool
+	// Schemas includes the schemas of those tables and definitions, unless AnySchema is set. This
+	// package does not add the default schema.
+	Schemas   []Name
+	AnySchema bool
+}
+
+// Any reports whether the text may use the snapshot, and thus take it.
+func (r *SnapshotReads) Any() bool { return len(r.Tables) > 0 || r.Dictionary }
+
+// Add includes the reads of another text.
+func (r *SnapshotReads) Add(other *SnapshotReads) {
+	r.Tables = append(r.Tables, other.Tables...)
+	r.Schemas = append(r.Schemas, other.Schemas...)
+	r.Dictionary = r.Dictionary || other.Dictionary
+	r.AnySchema = r.AnySchema || other.AnySchema
+}
+
+// InSchema adds a default schema of the text.
+func (r *SnapshotReads) InSchema(schema string) {
+	r.Schemas = append(r.Schemas, NameOf(schema))
+	if isDictionarySchema(schema) && len(r.Tables) > 0 {
+		r.Dictionary, r.AnySchema = true, true
+	}
+}
+
+// isDictionarySchema excludes the Performance Schema, which has no snapshots.
+func isDictionarySchema(schema string) bool {
+	return IsSystemSchema(schema) && !strings.EqualFold(schema, "performance_schema")
+}
+
+// qualifiers adds the schemas that a statement names.
+func (r *SnapshotReads) qualifiers(s sqltext.Tokens) {
+	dictionaries, filters := 0, 0
+	for i, t := range s {
+		switch {
+		case !t.IsName():
+		case s.Is(i+1, "."):
+			r.Schemas = appendName(r.Schemas, NameOf(t.Value()))
+			if isDictionarySchema(t.Value()) {
+				dictionaries++
+			}
+		case s.Is(i+1, "=") && (strings.HasSuffix(t.Lower(), "_schema") || t.Lower() == "schema_name"):
+			if value := s.At(i + 2); value.Kind == sqltext.String {
+				r.Schemas = appendName(r.Schemas, NameOf(value.Value()))
+				filters++
+			} else if s.Is(i+2, "database", "schema") && s.Is(i+3, "(") {
+				filters++
+			}
+		}
+	}
+	if dictionaries > 0 {
+		r.Dictionary = true
+		r.AnySchema = r.AnySchema || filters < dictionaries || findKeyword(s, "or", "xor", "||", "!") >= 0
+	}
+}
+
+// plainRead adds a part of a statement that may read tables without locks.
+func (r *SnapshotReads) plainRead(s sqltext.Tokens) { r.Tables = append(r.Tables, identifiers(s)...) }
+
+// showsWithoutSnapshot are the subjects of the SHOW statements that never use the snapshot.
+var showsWithoutSnapshot = []string{
+	"warnings", "errors", "count", "variables", "status", "create", "grants", "privileges", "processlist", "engine", "engines", "plugins",
+	"binary", "binlog", "master", "replica", "replicas", "slave",
+}
+
+// SnapshotReadsOf analyzes a client's statement, without the programs that it may use.
+func SnapshotReadsOf(s sqltext.Tokens) (r SnapshotReads) {
+	shows := s.Is(0, "show")
+	subject := s.SkipAny(1, "extended", "full", "global", "session", "local", "storage")
+	switch {
+	case s.Is(0, "handler"):
+		r.qualifiers(s)
+		r.plainRead(s)
+	case shows && namesTable(shownExpressions(s)):
+		r.plainRead(s)
+		r.Dictionary, r.AnySchema = true, true
+	case shows && s.Is(subject, showsWithoutSnapshot...):
+	case shows, s.Is(0, "describe", "desc", "explain") && DescribesTable(s):
+		r.qualifiers(s)
+		r.Schemas = append(r.Schemas, identifiers(s)...)
+		r.Dictionary = true
+		r.AnySchema = shows && s.Is(subject, "databases", "schemas", "procedure", "function")
+	case s.Is(0, "lock", "unlock"), s.Is(0, committingVerbs...) && !(s.Is(0, "create") && s.Is(1, "temporary")):
+	default:
+		return AccessOf(s).Snapshot
+	}
+	return r
+}
+
+// HasTable reports whether the text may read the rows of a table.
+func (r *SnapshotReads) HasTable(schema, table Name) bool {
+	return slices.Contains(r.Tables, table) && r.HasSchema(schema)
+}
+
+// HasSchema reports whether the text may read objects of a schema.
+func (r *SnapshotReads) HasSchema(schema Name) bool {
+	return r.AnySchema || slices.Contains(r.Schemas, schema)
+}
