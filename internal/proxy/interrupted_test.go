@@ -118,15 +118,16 @@ func (l *failoverFixture) checkVariable(t *testing.T, when, want string) {
 }
 
 // A failover rolls back the client's open transaction. The client's next statement, such as INSERT
-// or COMMIT, gets a deadlock error, but ROLLBACK succeeds. The session continues.
+// or COMMIT, gets a deadlock error, as does a ping before it. ROLLBACK succeeds, and the session
+// continues.
 func TestFailoverRollsBackOpenTransaction(t *testing.T) {
 	for _, next := range []string{"INSERT INTO k (v) VALUES ('gone')", "COMMIT", "ROLLBACK"} {
 		l := startFailoverFixture(t)
 		l.run(t, "START TRANSACTION")
 		l.run(t, "INSERT INTO k (v) VALUES ('gone')")
 		l.loseMaster()
-		if err := l.conn.PingContext(t.Context()); err != nil {
-			t.Errorf("ping: %v", err)
+		if err := l.conn.PingContext(t.Context()); !wire.HasCode(err, state.RolledBack.Code) {
+			t.Errorf("ping: %v, want error %d", err, state.RolledBack.Code)
 		}
 		_, err := l.conn.ExecContext(t.Context(), next)
 		var serverErr *mysql.MySQLError
