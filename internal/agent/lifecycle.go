@@ -48,7 +48,6 @@ func Run(ctx context.Context, cfg config.Config, opt Options) error {
 		a.log.Info("node restarting")
 		a.shutdown(a.restart.DrainWait(), ctx.Done())
 		if ctx.Err() == nil {
-			a.readOnly.standbys.RecordRestart()
 			return ErrRestart
 		}
 	case <-a.tasks.ctx.Done():

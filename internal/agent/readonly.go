@@ -54,7 +54,7 @@ func newReadOnlyMode(a *Agent) *readOnlyMode {
 	m.fencing, m.sessions = &a.db.fencing, a.sessions
 	m.events, m.importer = &a.db.events, a.replicator
 	m.standbys = standbys.New(standbys.Options{
-		Self: a.cfg.Node.ID, Dir: a.cfg.Node.DataDir, Journal: m.journal, Peers: a.peers, Change: a.settings.Change, Wake: a.loop.Wake,
+		Self: a.cfg.Node.ID, Journal: m.journal, Peers: a.peers, Change: a.settings.Change, Wake: a.loop.Wake,
 		Leads:         func() bool { return a.group.Leader().Ready && a.group.LeaseValid() },
 		AwaitReadOnly: func(ctx context.Context) error { return m.await(ctx, true, time.Now()) }, Logger: a.log,
 	})

@@ -3,6 +3,7 @@ package importer
 import (
 	"context"
 	"database/sql"
+	"errors"
 	"fmt"
 
 	"github.com/phxsql/phxsql/internal/migration/acl"
@@ -50,9 +51,7 @@ func SetAccountLocks(ctx context.Context, db *sql.DB, names []acl.Name, locked b
 	}
 	err = table.Exec(ctx, conn, append(statements, acl.AlterAll(names, clause)...)...)
 	if readOnly {
-		if _, failure := conn.ExecContext(ctx, "SET GLOBAL super_read_only = ON"); err == nil {
-			err = failure
-		}
+		err = errors.Join(err, table.Exec(ctx, conn, "SET GLOBAL super_read_only = ON"))
 	}
 	if err != nil {
 		return fmt.Errorf("run ALTER USER ... %s on the source server: %w", clause, err)

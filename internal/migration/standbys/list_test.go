@@ -24,7 +24,7 @@ func TestWritesWaitForEachStandbyAfterAnOutage(t *testing.T) {
 	} {
 		var l list
 		for step := range strings.FieldsSeq(story) {
-			switch id, event, _ := strings.Cut(step, ":"); step {
+			switch step {
 			case "outage":
 				unrecorded := l.refusesWrites(false)
 				l = l.moved(replicating, awaited)
@@ -34,6 +34,7 @@ func TestWritesWaitForEachStandbyAfterAnOutage(t *testing.T) {
 			case "dismiss":
 				l = l.moved(awaited, dismissed)
 			default:
+				id, event, _ := strings.Cut(step, ":")
 				l, _ = l.after(binlogserver.StandbyReport{Cluster: id, Event: binlogserver.StandbyEvent(event)})
 			}
 		}

@@ -12,8 +12,6 @@ import (
 	"errors"
 	"log/slog"
 	"maps"
-	"os"
-	"path/filepath"
 	"slices"
 	"strings"
 	"sync/atomic"
@@ -22,7 +20,6 @@ import (
 	"github.com/phxsql/phxsql/internal/admin/api"
 	"github.com/phxsql/phxsql/internal/cluster/peers"
 	"github.com/phxsql/phxsql/internal/cluster/settings"
-	"github.com/phxsql/phxsql/internal/platform/datadir"
 	"github.com/phxsql/phxsql/internal/platform/problem"
 	"github.com/phxsql/phxsql/internal/platform/release"
 	"github.com/phxsql/phxsql/internal/platform/retry"
@@ -38,8 +35,6 @@ const (
 	// is much longer than an election.
 	outageAfter   = 30 * time.Second
 	watchInterval = 100 * time.Millisecond
-	// restartFile holds the time at which a node of a running cluster began a requested restart.
-	restartFile = "restart.json"
 )
 
 var (
@@ -51,7 +46,6 @@ var (
 // Options configure a Guard.
 type Options struct {
 	Self    paxos.NodeID
-	Dir     string // the node's data directory
 	Journal *journal.Journal
 	Peers   *peers.Peers
 	Change  journal.ChangeFunc
@@ -76,23 +70,7 @@ func New(o Options) *Guard {
 	g := &Guard{o: o}
 	callReport.Handle(o.Peers, g.onReport)
 	callRunning.Handle(o.Peers, func(context.Context, paxos.NodeID, peers.Nothing) (bool, error) { return g.running(), nil })
-	path := filepath.Join(o.Dir, restartFile)
-	stopped, found, _ := datadir.Load[time.Time](path) // an unreadable file means an outage
-	if found && os.Remove(path) == nil && time.Since(stopped).Abs() < outageAfter {
-		g.seen.Store(new(time.Now()))
-	}
 	return g
-}
-
-// RecordRestart must be called at the end of a requested restart. Without it, the restart of a
-// cluster's only node would count as an outage.
-func (g *Guard) RecordRestart() {
-	if len(g.list()) == 0 || !g.running() {
-		return
-	}
-	if err := datadir.Save(filepath.Join(g.o.Dir, restartFile), time.Now()); err != nil {
-		g.o.Logger.Warn("restart not recorded", telemetry.KeyError, err)
-	}
 }
 
 func (g *Guard) running() bool {

@@ -38,7 +38,7 @@ func (s *Server) standby(ctx context.Context, x Session, args sqltext.Tokens) er
 	if err := mayRead(x); err != nil {
 		return err
 	}
-	if err := queryOf(x).needs("RELOAD"); err != nil {
+	if err := queryOf(x).needs("RELOAD", "FLUSH_TABLES"); err != nil { // a cluster stores RELOAD as its equivalents
 		return err
 	}
 	var r StandbyReport

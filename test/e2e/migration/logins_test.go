@@ -91,7 +91,9 @@ func TestImportHandlesChangesToAccountsAndScheduledEvents(t *testing.T) {
 		t.Error("a connected session writes after the abort")
 	}
 	fixture.NoError(t, node.KillServer())
-	testenv.EventuallyNil(t, "a write to the cluster's own data", func() error { return c.Exec(ctx, "CREATE TABLE IF NOT EXISTS local.t (id INT PRIMARY KEY)") })
+	testenv.EventuallyNil(t, "a write to the cluster's own data", func() error {
+		return c.Exec(ctx, "CREATE TABLE IF NOT EXISTS local.t (id INT PRIMARY KEY)")
+	})
 	if err := c.Exec(ctx, write); !wire.HasCode(err, wire.CodeSchemaReadOnly) {
 		t.Errorf("the cluster's own account writes to the copy: %v", err)
 	}

@@ -15,7 +15,7 @@ import (
 	"github.com/phxsql/phxsql/test/e2e/fixture"
 )
 
-// A primary waits for its standby only after an outage, and not after a failover, a requested
+// A primary waits for its standby only after an outage, and not after a failover, a rolling
 // restart, or once the standby has been given up. If it is only cut off while the standby is
 // promoted, it stops its writes when the sites reach each other again.
 func TestPrimaryStopsWritesOnlyIfItsStandbyMayBePromoted(t *testing.T) {
@@ -64,9 +64,12 @@ func runStandbyOutages(t *testing.T, nodes int) {
 	}
 
 	link.setCut(true)
-	fixture.MustRun(t, ctx, primary, "rolling-restart")
-	neverRefuses("a rolling restart")
+	fixture.NoError(t, fixture.Master(t, primary, ctx).KillServer())
+	neverRefuses("a crash of mysqld")
 	if nodes > 1 {
+		fixture.NoError(t, primary.WaitHealthy(ctx))
+		fixture.MustRun(t, ctx, primary, "rolling-restart")
+		neverRefuses("a rolling restart")
 		master := fixture.Master(t, primary, ctx)
 		fixture.NoError(t, master.KillAll())
 		neverRefuses("a failover")
