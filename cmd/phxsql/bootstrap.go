@@ -78,7 +78,7 @@ func creationNotAllowed(b config.Bootstrap, now time.Time) error {
 	}
 	return hint.Add(errors.New("all hosts are empty, and bootstrap.create_until "+state), fmt.Sprintf(
 		"if a cluster has existed, attach its disks, or also set bootstrap.restore_from; to create a cluster, set bootstrap.create_until = %q "+
-			"(in the Helm chart: bootstrap.create=true), and restart the node", now.Add(time.Hour).UTC().Format(time.RFC3339)))
+			"(in the Helm chart: bootstrap.create), and restart the node", now.Add(time.Hour).UTC().Format(time.RFC3339)))
 }
 
 // password reads the password of the first account.

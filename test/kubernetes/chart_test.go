@@ -69,10 +69,11 @@ func TestChart(t *testing.T) {
 		"metrics.alerts=true":                 `absent(phxsql_node_master{job="shop/db-phxsql",namespace="shop"})`,
 		"fork.from=X,fork.ordinal=1":          `["fork","--cluster","X","--donor","db-phxsql-1.shop.svc"]`,
 		"move.fromNamespace=old":              `["member","move","--former-host","db-phxsql-$(POD_INDEX).old.svc"]`,
-		"bootstrap.create=auto":               `PHXSQL_BOOTSTRAP_CREATE_UNTIL: "2`,
+		"bootstrap.create=auto":               `PHXSQL_BOOTSTRAP_CREATE_UNTIL: "1970`, // the chart is only rendered
 		"bootstrap.create=true":               `PHXSQL_BOOTSTRAP_CREATE_UNTIL: "9999`,
 		"bootstrap.create=false":              `PHXSQL_BOOTSTRAP_CREATE_UNTIL: "1970`,
 
+		"bootstrap.create=2026-12-18T11:00:00Z":           `PHXSQL_BOOTSTRAP_CREATE_UNTIL: "2026-12-18T11:00:00Z"`,
 		"zoneLabel=topology.kubernetes.io/zone":           "metadata.labels['topology.kubernetes.io/zone']",
 		"backup.podIdentity=true":                         "credential_source = EcsContainer",
 		"service.overrides=null":                          "type: ClusterIP",

@@ -21,8 +21,9 @@ auth:
   existingSecret: ""
 
 bootstrap:
-  # Create or restore a cluster when all volumes are empty: true, false, or auto, which allows it
-  # only for an hour after "helm install", or after a change of the values under "restore".
+  # Create or restore a cluster when all volumes are empty: true, false, a time until which that is
+  # allowed, such as "2026-12-18T11:00:00Z", or auto. That allows it for an hour after "helm install"
+  # or a change of the values under "restore", but never if a tool only renders the chart.
   create: auto
   # An SQL file that auth.user runs once in a new cluster, but not in a restored one. Name either
   # a Secret or a ConfigMap.
