@@ -70,8 +70,11 @@ func (o origin) Check(ctx context.Context) error {
 	return nil
 }
 
-// creationNotAllowed returns the refusal for a bootstrap.create_until that is missing or has passed.
+// creationNotAllowed explains why Bootstrap.MayCreate is false.
 func creationNotAllowed(b config.Bootstrap, now time.Time) error {
+	if !b.Create {
+		return hint.Add(errors.New("all hosts are empty, and bootstrap.create is false"), "attach the members' disks, or set it to true to start over")
+	}
 	state := "is not set"
 	if b.CreateUntil != "" {
 		state = "has passed (" + b.CreateUntil + ")"

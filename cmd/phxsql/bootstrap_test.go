@@ -46,4 +46,12 @@ func TestBootstrapChecksPreconditionsOfNewCluster(t *testing.T) {
 	// A bootstrap.restore_from that was left in the file must not bring back old data either.
 	cfg.Backup.Target, cfg.Bootstrap.CreateUntil = "", "2001-01-01T00:00:00Z"
 	check("create_until has passed")
+	cfg.Bootstrap.CreateSecret = true
+	check("create_until has passed")
+	cfg.Bootstrap.CreateUntil = ""
+	check("")
+	cfg.Bootstrap.Create = false
+	check("bootstrap.create is false")
+	cfg.Bootstrap.CreateUntil = "9001-01-01T00:00:00Z"
+	check("bootstrap.create is false")
 }

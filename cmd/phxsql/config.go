@@ -203,6 +203,7 @@ func checkCreation(c config.Config) (faults config.Faults) {
 		}
 	}
 	switch b := c.Bootstrap; {
+	case !b.Create:
 	case b.CreateUntil == "" && b.PasswordFile == "" && b.RestoreFrom == "": // the node is only meant to join
 	case b.CreateUntil != "" && !b.MayCreate(time.Now()):
 	case b.RestoreFrom != "":

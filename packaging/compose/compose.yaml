@@ -8,8 +8,6 @@ x-node: &node
     PHXSQL_BOOTSTRAP_MEMBERS: db1,db2,db3
     PHXSQL_BOOTSTRAP_PASSWORD_FILE: /run/secrets/password
     PHXSQL_BOOTSTRAP_SQL_FILE: /run/secrets/sql
-    # Empty volumes always give a new cluster, as after "down -v". Do not copy this to production.
-    PHXSQL_BOOTSTRAP_CREATE_UNTIL: "9999-01-01T00:00:00Z"
     PHXSQL_BOOTSTRAP_CREATE_SECRET: "true"
     # Without SYS_PTRACE, MySQL cannot see client addresses. Clients can use only accounts for the host '%'.
     PHXSQL_PROXY_ACCOUNT_HOSTS: enforce

@@ -19,9 +19,10 @@ type Bootstrap struct {
 	// Members lists the hosts of all members, separated by commas. All members must use the same
 	// ports.
 	Members string `toml:"members"`
+	// Create, if false, keeps the nodes from creating a cluster, whatever the other keys say.
+	Create bool `toml:"create"`
 	// CreateUntil is a time in RFC 3339 format, until which the nodes create a cluster if none of the
-	// hosts has data. If it is empty, they never do. Reinstalled hosts look like new ones, so the
-	// permission must expire by itself.
+	// hosts has data; see MayCreate.
 	CreateUntil string `toml:"create_until"`
 	// CreateSecret makes an empty node generate the cluster secret if its file is missing. All nodes
 	// must share that file.
@@ -54,10 +55,15 @@ func (b Bootstrap) RestoreTime() (time.Time, error) {
 	return time.Parse(time.RFC3339, b.RestoreAt)
 }
 
-// MayCreate reports whether CreateUntil allows the nodes to create a cluster at the given time.
+// MayCreate reports whether the nodes may create a cluster at the given time. Reinstalled hosts look
+// like new ones, so the permission must expire by itself. Only nodes that may generate their secret
+// need no CreateUntil: they share one machine, and are meant to start over with empty volumes.
 func (b Bootstrap) MayCreate(at time.Time) bool {
+	if b.CreateUntil == "" {
+		return b.Create && b.CreateSecret
+	}
 	until, err := time.Parse(time.RFC3339, b.CreateUntil)
-	return err == nil && !at.After(until)
+	return b.Create && err == nil && !at.After(until)
 }
 
 // SplitHosts splits a list at commas and spaces.

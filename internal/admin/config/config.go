@@ -332,7 +332,7 @@ func Default() Config {
 		Node:      Node{DataDir: "/var/lib/phxsql"},
 		Listen:    Addresses{RW: ":3306", RO: ":3307", Peer: ":3308", Admin: ":3309"},
 		Cluster:   Cluster{SecretFile: "/etc/phxsql/cluster.secret", CertificateLifetime: Duration(identity.CertificateLifetime)},
-		Bootstrap: Bootstrap{ReportOutdated: true, User: "app"},
+		Bootstrap: Bootstrap{Create: true, ReportOutdated: true, User: "app"},
 		Engine: Engine{
 			BufferPoolSize:    128 << 20,
 			PerformanceSchema: mysqld.PerformanceSchemaLean,

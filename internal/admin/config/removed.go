@@ -21,7 +21,6 @@ type removal struct {
 }
 
 var removedKeys = map[string]removal{
-	"bootstrap.create":              {instead: "the nodes create a cluster only before bootstrap.create_until"},
 	"engine.fulltext_rebuild_limit": {instead: "a node rebuilds all FULLTEXT indexes that may be damaged before it serves"},
 	"engine.performance_schema":     {value: "false", instead: `several guarantees need the Performance Schema; the node uses "lean"`},
 }

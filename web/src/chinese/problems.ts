@@ -34,7 +34,7 @@ export const problems: Record<string, readonly [meaning: string, remedy: string]
   commit_stalled: ["有会话在提交，但在 health.stall_limit 内没有任何内容写入 binlog。节点会让出领导者身份。", "检查 mysqld 的 processlist、错误日志和磁盘。"],
   connections_near_limit: ["mysqld 或某个端口的连接数已用到 80%。", "用 'phxsql session list' 查看是谁占用了连接，或用 'phxsql config set' 调高原因中指出的上限。"],
   creating: ["使用自动成员管理时，空节点正在创建集群。", "无需处理。进度见该节点的日志。"],
-  creation_allowed: ["该节点无法在别处记录自己的成员身份，因此如果所有磁盘都丢失，它会创建一个空集群。", "删除 bootstrap.create_until。"],
+  creation_allowed: ["该节点无法在别处记录自己的成员身份，因此如果所有磁盘都丢失，它会创建一个空集群。", "把 bootstrap.create 设为 false。"],
   creation_refused: ["所有主机都为空，但不允许创建集群，例如其中某台曾是成员。", "挂载各成员的磁盘，或设置 bootstrap.restore_from 从备份恢复。如果要放弃数据重新开始，请按节点日志中的提示操作。"],
   cut_off: ["所查询的节点连不上多数派或领导者，其信息已经过时。它的读写端口拒绝客户端，数据逐渐过期。其他成员中可能仍有主库。", "用 'phxsql status --addr HOST:3309' 查询其他成员。修复网络，或启动其他节点。只有多数派永久丢失时，才进行多数派丢失后的恢复。"],
   data_disk_fails: ["mysqld 的数据盘写入失败。", "检查该磁盘。如果已损坏，请替换该成员。"],
