@@ -16,7 +16,8 @@ const (
 	fulltextQuery = `SELECT DISTINCT table_schema, table_name FROM information_schema.statistics WHERE index_type = 'FULLTEXT'`
 	// stopwordTablesQuery finds the tables that have the form of a stopword table.
 	stopwordTablesQuery = `SELECT table_schema, table_name FROM information_schema.columns
-		WHERE ordinal_position = 1 AND column_name = 'value' AND data_type = 'varchar' AND table_schema NOT IN ('information_schema', 'performance_schema', 'sys')`
+		WHERE ordinal_position = 1 AND column_name = 'value' AND data_type = 'varchar'
+		AND table_schema NOT IN ('information_schema', 'performance_schema', 'sys')`
 )
 
 // stopwords reports the tables whose FULLTEXT indexes would get other stopwords in the cluster.

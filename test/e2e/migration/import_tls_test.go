@@ -88,7 +88,8 @@ func TestImportNoticesAnotherCertificate(t *testing.T) {
 	m.agrees(allRows)
 
 	m.run("import", "finish")
-	m.refused("cannot connect to the cluster with TLS", "import", "failback", "start", "--source", from, "--cluster-ca", filepath.Join(source.dataDir(), "ca.pem"))
+	m.refused("cannot connect to the cluster with TLS",
+		"import", "failback", "start", "--source", from, "--cluster-ca", filepath.Join(source.dataDir(), "ca.pem"))
 	for range 2 { // the second command finds the file that the first has stored
 		m.run("import", "failback", "start", "--source", from)
 	}

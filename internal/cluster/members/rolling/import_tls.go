@@ -34,6 +34,8 @@ func ImportWithoutTLS(ctx context.Context, c *api.Client) (config.Faults, error)
 	if tested.Problem == nil || !strings.Contains(tested.Problem.Reason, "does not support TLS") {
 		return nil, nil
 	}
-	return config.Faults{{Key: "the import from " + st.Source, Reason: "the source has no TLS, which is now required",
-		Hint: "enable TLS on the source, or finish the import first; or run 'phxsql import abort', and after the upgrade the same import with --tls false"}}, nil
+	return config.Faults{{
+		Key: "the import from " + st.Source, Reason: "the source has no TLS, which is now required",
+		Hint: "enable TLS on the source, or finish the import first; or run 'phxsql import abort', and after the upgrade the same import with --tls false",
+	}}, nil
 }
