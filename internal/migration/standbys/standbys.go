@@ -139,6 +139,11 @@ func (g *Guard) recordOutage(ctx context.Context) error {
 
 // Dismiss ends the wait for standbys, on an operator's request. It works only on the leader.
 func (g *Guard) Dismiss(ctx context.Context, by string) error {
+	if !g.running() { // Run has yet to record the outage
+		if err := g.recordOutage(ctx); err != nil {
+			return err
+		}
+	}
 	_, err := g.o.Change(ctx, func(now *journal.Settings) (entry.Change, error) {
 		all := key.Get(now)
 		if len(all.in(awaited)) == 0 {

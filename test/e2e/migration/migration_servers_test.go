@@ -147,6 +147,12 @@ func (s *migrationSource) start(ctx context.Context) {
 		s.t.Fatal(err)
 	}
 	testenv.EventuallyNil(s.t, "the source server", func() error { return s.own.PingContext(ctx) })
+	if s.cluster != nil {
+		testenv.Eventually(s.t, "the source cluster to stop waiting for its standby", func() bool {
+			st, err := s.cluster.Status(ctx)
+			return err == nil && (st.ReadOnly || fixture.CheckValue(s.cluster, s.cluster.Nodes[0], "SELECT @@GLOBAL.super_read_only", "0") == nil)
+		})
+	}
 	if s.server != nil { // read the MEMORY table now: a restart empties it, but MySQL logs the deletion only when the table is first used
 		s.server.Exec(s.t, "SELECT * FROM "+statements.MemoryTable)
 	}

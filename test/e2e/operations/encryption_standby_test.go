@@ -48,6 +48,7 @@ func TestEncryptedStandbyFollowsConversionOfPrimary(t *testing.T) {
 	fixture.NoError(t, primary.Exec(ctx, backlog...))
 	restart(primary)
 	fixture.AwaitServing(t, primary)
+	fixture.MustRun(t, ctx, primary, "read-only", "off") // the primary waits for its standby, which is stopped
 	fixture.MustRun(t, ctx, primary, convertArgs...)
 	fixture.NoError(t, primary.Exec(ctx, backlog...))
 	fixture.NoError(t, standby.Nodes[0].Start())
