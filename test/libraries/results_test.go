@@ -14,6 +14,9 @@ type verdict int
 const (
 	verdictContinued verdict = iota // as on the stock server
 	verdictFailed                   // with an error that is true
+	// verdictOvertaken is verdictFailed for a service whose replayed transaction has then read a table
+	// that had changed since its snapshot. The other runs of its batch write to the same tables.
+	verdictOvertaken
 	verdictWrong
 )
 
@@ -31,7 +34,9 @@ func (rs *results) add(s *service, c change, v verdict) { *rs = append(*rs, resu
 // verdicts holds the number of pauses for each verdict.
 type verdicts [verdictWrong + 1]int
 
-func (v verdicts) pauses() int { return v[verdictContinued] + v[verdictFailed] + v[verdictWrong] }
+func (v verdicts) pauses() int {
+	return v[verdictContinued] + v[verdictFailed] + v[verdictOvertaken] + v[verdictWrong]
+}
 
 // count groups the pauses of either the cursors or the other programs.
 func (rs results) count(cursors bool, group func(result) string) map[string]verdicts {
@@ -67,20 +72,21 @@ func printTable(title string, groups map[string]verdicts) {
 	if len(groups) == 0 {
 		return
 	}
-	fmt.Printf("\n| %s | Settings | Pauses | Continued | Failed | Wrong |\n| --- | --- | --- | --- | --- | --- |\n", title)
+	fmt.Printf("\n| %s | Settings | Pauses | Continued | Snapshot | Failed | Wrong |\n| --- | --- | --- | --- | --- | --- | --- |\n", title)
 	for _, name := range slices.Sorted(maps.Keys(groups)) {
 		v := groups[name]
-		fmt.Printf("| %s | %d | %d | %d | %d |\n", name, v.pauses(), v[verdictContinued], v[verdictFailed], v[verdictWrong])
+		fmt.Printf("| %s | %d | %d | %d | %d | %d |\n", name, v.pauses(), v[verdictContinued], v[verdictOvertaken], v[verdictFailed], v[verdictWrong])
 	}
 }
 
 // require checks the share of continued pauses for kills and for switchovers, with default and with tuned settings.
-// Cursors do not count.
+// Cursors do not count, and neither do the runs that others have overtaken.
 func (rs results) require(t *testing.T, percent int) {
 	groups := rs.count(false, byChange)
 	for _, name := range slices.Sorted(maps.Keys(groups)) {
-		if v := groups[name]; 100*v[verdictContinued] < percent*v.pauses() {
-			t.Errorf("%s: %d of %d pauses have continued, which is less than %d %%", name, v[verdictContinued], v.pauses(), percent)
+		v := groups[name]
+		if pauses := v.pauses() - v[verdictOvertaken]; 100*v[verdictContinued] < percent*pauses {
+			t.Errorf("%s: %d of %d pauses have continued, which is less than %d %%", name, v[verdictContinued], pauses, percent)
 		}
 	}
 }

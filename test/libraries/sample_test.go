@@ -32,7 +32,8 @@ var sample = map[string]string{
 	"migration/alembic/pymysql/upgrade":                       "DESCRIBE|CREATE TABLE|COMMIT", // also a cascading foreign key
 }
 
-// TestSample is the part of TestServicesNoticeNoChangeOfMaster that the gate runs. Each of its pauses must continue.
+// TestSample is the part of TestServicesNoticeNoChangeOfMaster that the gate runs. Each of its pauses must continue,
+// unless another run has overtaken its snapshot.
 func TestSample(t *testing.T) {
 	if *programPattern != "sample" {
 		testenv.RunBy(t, "test-libraries-sample")

@@ -204,11 +204,16 @@ func (x *serviceRun) judge(t *testing.T, harm api.Harm) verdict {
 		t.Errorf("WRONG %s\n%v", x.explain(harm), err)
 		return verdictWrong
 	}
-	if x.told.word != "done" {
-		t.Logf("failed %s", x.explain(harm))
-		return verdictFailed
+	if x.told.word == "done" {
+		return verdictContinued
 	}
-	return verdictContinued
+	t.Logf("failed %s", x.explain(harm))
+	for _, session := range harm.Harmed {
+		if x.relay.connectedFrom(session.Client) && strings.HasSuffix(session.Reason, "(snapshot)") {
+			return verdictOvertaken
+		}
+	}
+	return verdictFailed
 }
 
 // explain describes the pause, the errors that followed, and what the proxy reports about the run's sessions.

@@ -51,6 +51,7 @@ type Index struct {
 
 	tables    map[statement.Name]uint64 // the position of each table's last change
 	qualified map[table]uint64          // the same for each schema
+	defined   map[statement.Name]uint64 // the position of the last DDL in each schema
 	all       uint64                    // the position of the last change that may affect any table
 	listedAt  uint64                    // the generation for which parents is valid
 	// parents maps each table that foreign key actions can change to the tables that cause them.
@@ -63,7 +64,7 @@ type Index struct {
 func New(cascades Cascades) *Index {
 	return &Index{
 		cascades: cascades, redefined: notify.NewWakeup(), missed: notify.NewWakeup(),
-		tables: map[statement.Name]uint64{}, qualified: map[table]uint64{},
+		tables: map[statement.Name]uint64{}, qualified: map[table]uint64{}, defined: map[statement.Name]uint64{},
 	}
 }
 
@@ -91,7 +92,10 @@ func (x *Index) Record(position uint64, events []byte, isStatement bool) {
 			x.tables[name] = position
 		}
 		for _, t := range d.objects {
-			x.qualified[t] = position
+			x.qualified[t], x.defined[t.schema] = position, position
+		}
+		if d.logins {
+			x.defined[accountSchema] = position
 		}
 		attributed = !d.unknown
 	}
@@ -99,6 +103,7 @@ func (x *Index) Record(position uint64, events []byte, isStatement bool) {
 		x.all = position
 		clear(x.tables)
 		clear(x.qualified)
+		clear(x.defined)
 	}
 }
 

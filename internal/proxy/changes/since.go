@@ -40,9 +40,13 @@ func (x *Index) Since(after uint64) func(*statement.SnapshotReads) bool {
 			changed[t] = true
 		}
 	}
-	complete := in.addDefinitions(after)
+	for schema, position := range x.defined {
+		if position > after {
+			in.schemas = append(in.schemas, schema)
+		}
+	}
 	switch {
-	case x.all > after, !complete:
+	case x.all > after:
 		return (*statement.SnapshotReads).Any
 	case len(changed) == 0 && len(in.schemas) == 0:
 		return nil
@@ -51,27 +55,6 @@ func (x *Index) Since(after uint64) func(*statement.SnapshotReads) bool {
 	}
 	in.tables = slices.Collect(maps.Keys(changed))
 	return in.showsIn
-}
-
-// addDefinitions returns false if the index has forgotten some of the statements after the
-// position. The caller holds the index's mu.
-func (in *interval) addDefinitions(after uint64) bool {
-	oldest := in.generation - min(in.generation, maxDefinitions)
-	for g := oldest; g < in.generation; g++ {
-		d := &in.index.definitions[g%maxDefinitions]
-		switch {
-		case d.position <= after:
-			continue
-		case g == oldest && g > 0:
-			return false
-		case d.logins:
-			in.schemas = append(in.schemas, accountSchema)
-		}
-		for _, t := range d.objects {
-			in.schemas = append(in.schemas, t.schema)
-		}
-	}
-	return true
 }
 
 // addCascades adds the tables that foreign key actions may have changed. A table whose definition

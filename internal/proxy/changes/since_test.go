@@ -53,8 +53,13 @@ func TestSinceKeepsTheChangesUpToItsCall(t *testing.T) {
 			tables:                                       true,
 			tables + " WHERE table_schema = 'defined'":   true,
 			tables + " WHERE table_schema = 's' OR TRUE": true,
-			tables + " WHERE table_schema = 's'":         false,
-			tables + " WHERE table_schema = DATABASE()":  false,
+			"SELECT table_schema = 's' FROM information_schema.tables":                                                           true,
+			tables + " WHERE table_schema = 's' UNION " + tables:                                                                 true,
+			tables + " t, information_schema.views WHERE t.table_schema = 's'":                                                   true,
+			"(" + tables + " WHERE table_schema = 's') UNION (" + tables + " t WHERE t.table_schema = 's')":                      false,
+			"SELECT table_schema = 'defined' OR 1 FROM INFORMATION_SCHEMA.TABLES WHERE TABLE_SCHEMA = 's' AND (1 OR 2) HAVING 1": false,
+			tables + " WHERE table_schema = 's'":                                                                                 false,
+			tables + " WHERE table_schema = DATABASE()":                                                                          false,
 		} {
 			if got := shows(readsOf(text, "tenant")); got != want {
 				t.Errorf("%s: got %t", text, got)

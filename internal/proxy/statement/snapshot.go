@@ -46,29 +46,65 @@ func isDictionarySchema(schema string) bool {
 
 // qualifiers adds the schemas that a statement names.
 func (r *SnapshotReads) qualifiers(s sqltext.Tokens) {
-	dictionaries, filters := 0, 0
 	for i, t := range s {
-		switch {
-		case !t.IsName():
-		case s.Is(i+1, "."):
-			r.Schemas = appendName(r.Schemas, NameOf(t.Value()))
-			if isDictionarySchema(t.Value()) {
-				dictionaries++
-			}
-		case s.Is(i+1, "=") && (strings.HasSuffix(t.Lower(), "_schema") || t.Lower() == "schema_name"):
-			if value := s.At(i + 2); value.Kind == sqltext.String {
-				r.Schemas = appendName(r.Schemas, NameOf(value.Value()))
-				filters++
-			} else if s.Is(i+2, "database", "schema") && s.Is(i+3, "(") {
-				filters++
-			}
+		if !t.IsName() || !s.Is(i+1, ".") {
+			continue
+		}
+		r.Schemas = appendName(r.Schemas, NameOf(t.Value()))
+		if isDictionarySchema(t.Value()) {
+			r.Dictionary = true
+			r.AnySchema = r.AnySchema || !r.addSelectedSchemas(restOfQueryBlock(s[i:]))
 		}
 	}
-	if dictionaries > 0 {
-		r.Dictionary = true
-		r.AnySchema = r.AnySchema || filters < dictionaries || findKeyword(s, "or", "xor", "||", "!") >= 0
-	}
 }
+
+// restOfQueryBlock returns the tokens up to the end of the query block in which they begin.
+func restOfQueryBlock(s sqltext.Tokens) sqltext.Tokens {
+	for i := 0; i < len(s); i++ {
+		if s.Is(i, "(") {
+			i = s.SkipParentheses(i) - 1
+		} else if s.Is(i, ")", "union", "except", "intersect") {
+			return s[:i]
+		}
+	}
+	return s
+}
+
+// addSelectedSchemas reports whether the WHERE clause of a query block restricts each of its
+// dictionary tables to one schema, and adds those schemas.
+func (r *SnapshotReads) addSelectedSchemas(block sqltext.Tokens) bool {
+	where := block.Find(0, "where")
+	if where < 0 {
+		return false
+	}
+	condition := block[where+1:]
+	if end := condition.Find(0, "group", "having", "order", "limit"); end >= 0 {
+		condition = condition[:end]
+	}
+	unrestricted := 0
+	for i, t := range block[:where] {
+		if block.Is(i+1, ".") && t.IsName() && isDictionarySchema(t.Value()) {
+			unrestricted++
+		}
+	}
+	for _, term := range condition.Split("and") {
+		if term.Is(1, ".") {
+			term = term.From(2)
+		}
+		switch {
+		case !slices.Contains(schemaColumns, term.At(0).Lower()) || !term.Is(1, "="):
+		case len(term) == 3 && term[2].Kind == sqltext.String:
+			r.Schemas = appendName(r.Schemas, NameOf(term[2].Value()))
+			unrestricted--
+		case len(term) == 5 && term.Is(2, "database", "schema"):
+			unrestricted--
+		}
+	}
+	return unrestricted <= 0 && condition.Find(0, "or", "xor", "||", "|", "case", "between") < 0
+}
+
+// schemaColumns name the schema of the object that a row of INFORMATION_SCHEMA describes.
+var schemaColumns = []string{"table_schema", "schema_name", "constraint_schema", "trigger_schema", "routine_schema", "specific_schema", "event_schema"}
 
 // plainRead adds a part of a statement that may read tables without locks.
 func (r *SnapshotReads) plainRead(s sqltext.Tokens) { r.Tables = append(r.Tables, identifiers(s)...) }
