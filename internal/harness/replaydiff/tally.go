@@ -154,7 +154,8 @@ func (t *Tally) addOutcomes(r *Result) {
 }
 
 func (t *Tally) addCheck(st step, e *event) {
-	switch outcomes := t.kinds[Holding].outcomes; {
+	outcomes := t.kinds[Holding].outcomes
+	switch {
 	case st.category() != checkCommand:
 	case e.code == 0:
 		outcomes["checks passed:"]++

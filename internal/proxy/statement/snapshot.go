@@ -132,7 +132,7 @@ func SnapshotReadsOf(s sqltext.Tokens) (r SnapshotReads) {
 		r.Schemas = append(r.Schemas, identifiers(s)...)
 		r.Dictionary = true
 		r.AnySchema = shows && s.Is(subject, "databases", "schemas", "procedure", "function")
-	case s.Is(0, "lock", "unlock"), s.Is(0, committingVerbs...) && !(s.Is(0, "create") && s.Is(1, "temporary")):
+	case s.Is(0, "lock", "unlock"), s.Is(0, committingVerbs...) && !s.Match(0, "create", "temporary"):
 	default:
 		return AccessOf(s).Snapshot
 	}

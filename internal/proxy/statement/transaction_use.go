@@ -119,7 +119,9 @@ func isDriversQuestion(t sqltext.Tokens) bool {
 		if column.Is(1, "session", "local") && column.Is(2, ".") {
 			name = 3
 		}
-		return !(column.Is(0, "@@") && column.Is(name, driversVariables...)) && !(column.Is(0, driversFunctions...) && column.Match(1, "(", ")"))
+		isVariable := column.Is(0, "@@") && column.Is(name, driversVariables...)
+		isFunction := column.Is(0, driversFunctions...) && column.Match(1, "(", ")")
+		return !isVariable && !isFunction
 	}
 	return t.Is(0, "select") && !slices.ContainsFunc(t[1:].Split(","), isOther)
 }
