@@ -197,6 +197,9 @@ func (r storedRelease) testNode(t *testing.T) {
 	fixture.MustRun(t, ctx, c, "config", "check", n.Config())
 
 	start(t, c)
+	if files, _ := filepath.Glob(filepath.Join(n.DataDir, "passwords*")); len(files) > 0 {
+		t.Errorf("the password cache remains in %v", files)
+	}
 	r.checkContent(t, c)
 	r.checkRules(t, c)
 	r.checkTokens(t, c, dir)
