@@ -4,7 +4,7 @@ import (
 	"strings"
 	"sync"
 
-	"github.com/phxsql/phxsql/internal/mysql/sqltext"
+	"github.com/phxsql/phxsql/internal/mysql/rewrite"
 	"github.com/phxsql/phxsql/internal/mysql/wire"
 	"github.com/phxsql/phxsql/internal/platform/socket"
 	"github.com/phxsql/phxsql/internal/proxy/state"
@@ -83,10 +83,12 @@ func dataUseOf(c *state.Command) statement.DataUse {
 		return statement.UsesNoData
 	case code != wire.ComQuery && code != wire.ComStmtExecute:
 		return statement.UsesDefinitions
-	case len(c.Analysis.Statements) != 1:
+	}
+	script := rewrite.ScriptOf(c.Text, c.Mode)
+	if len(c.Analysis.Statements) != 1 || len(script.Statements) != 1 {
 		return statement.UsesLatestData
 	}
-	return c.Analysis.Statements[0].DataUse(sqltext.Tokenize(c.Text, c.Mode))
+	return c.Analysis.Statements[0].DataUse(script.Statements[0].Tokens())
 }
 
 func locksTables(c *state.Command) bool {

@@ -85,6 +85,7 @@ func TestOnlyReadsOfReplicatedDataWaitByDefault(t *testing.T) {
 		{0, "SHOW GLOBAL STATUS LIKE 'Uptime'", 0},
 		{0, "SHOW FULL PROCESSLIST", 0},
 		{0, "SELECT COUNT(*) FROM information_schema.processlist WHERE time > 1", 0},
+		{0, "SELECT COUNT(*) FROM information_schema.processlist;", 0},
 		{0, "SET @phxsql_reads = 'any'", 0},
 		{0, readK, 0},
 	})
@@ -128,7 +129,11 @@ func TestOnlyDumpIsExemptWhileItLocksTables(t *testing.T) {
 }
 
 func TestLogReadersGetFreshDataIfOthersDoNot(t *testing.T) {
-	const reader, second, other = 0, 1, 2
+	const (
+		reader = iota
+		second
+		other
+	)
 	startFreshNode(t, Reads{}, "sha2", "sha2", "blank").run(t, []waitStep{
 		{other, readK, 0},
 		{reader, readK, 1},

@@ -80,7 +80,7 @@ func isServerTable(t sqltext.Tokens) bool {
 	default:
 		return false
 	}
-	return end >= len(t) || t.Is(end, "where", "group", "order", "limit", ")", ";")
+	return end >= len(t) || t.Is(end, "where", "group", "order", "limit", ")")
 }
 
 // serverViews are the tables of information_schema that monitoring tools read by default.
