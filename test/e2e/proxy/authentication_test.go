@@ -93,7 +93,13 @@ func TestClientAuthenticationOnAllPorts(t *testing.T) {
 		}
 	}
 	fixture.RequireConverged(t, c)
-	plain("after a restart of all nodes")
+	if out, err := login(ctx, c, c.Nodes[0].RW, "near", "SELECT 7", "--ssl-mode=DISABLED"); err == nil {
+		t.Errorf("the password cache has outlasted all nodes: %q", out)
+	}
+	if out, err := login(ctx, c, c.Nodes[0].RW, "near", "SELECT 7"); err != nil {
+		t.Errorf("a login with TLS: %q, %v", out, err)
+	}
+	plain("after a restart of all nodes and a login with TLS")
 	checkSharedCA(t, ctx, c, "after a restart of all nodes")
 	listAndEndSessions(t, ctx, c)
 	master, err := c.Master(ctx)
@@ -109,6 +115,9 @@ func TestClientAuthenticationOnAllPorts(t *testing.T) {
 	}
 	fixture.RequireConverged(t, c)
 	checkSharedCA(t, ctx, c, "after a copy of the data")
+	if out, err := login(ctx, c, n.RO, "near", "SELECT 7", "--ssl-mode=DISABLED"); err != nil {
+		t.Errorf("the restarted node lacks the password cache of the others: %q, %v", out, err)
+	}
 }
 
 // checkSharedCA checks that all nodes have the same CA file, and that this CA verifies the
