@@ -84,8 +84,8 @@ type Options struct {
 	Cluster func() string
 	// Inherited reports whether this cluster is a fork, and its original has made the change at a log position.
 	Inherited func(paxos.Instance) bool
-	Record  func(events.Event)
-	Logger  *slog.Logger
+	Record    func(events.Event)
+	Logger    *slog.Logger
 }
 
 // Replicator replicates from a server outside the cluster. It is active only while an import is
