@@ -174,6 +174,12 @@ func (r *Result) variantsWithout(victims map[int]bool, lost []int) []variant {
 	for _, restart := range permutations(waiting) {
 		list = append(list, variant{restart: restart, lost: lost})
 	}
+	if len(waiting) == 0 {
+		return list
+	}
+	for _, restart := range permutations(waiting) {
+		list = append(list, variant{restart: restart, deferred: true, lost: lost})
+	}
 	return list
 }
 

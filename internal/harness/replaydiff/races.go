@@ -41,7 +41,7 @@ func (v variant) withRaces(observed *Result, until int) (list []variant) {
 		}
 		list = append(list, slices.Repeat([]variant{v}, raceRepetitions)...)
 		for _, order := range permutations(r.steps) {
-			list = append(list, variant{restart: v.restart, lost: v.lost, race: race{r.at, order}})
+			list = append(list, variant{restart: v.restart, deferred: v.deferred, lost: v.lost, race: race{r.at, order}})
 		}
 	}
 	v.slowCommit = true
@@ -50,6 +50,10 @@ func (v variant) withRaces(observed *Result, until int) (list []variant) {
 
 // dispatchStep starts a statement. At the variant's race, the waiting statements follow it in the chosen order.
 func (m *imitation) dispatchStep(ctx context.Context, e *event) error {
+	if _, refused := m.refusals[e.step]; m.deferred && !m.faulted.Load() && (refused || slices.Contains(m.restart, e.step)) {
+		m.sessionOf(e).deferred = e
+		return nil
+	}
 	if e.began != m.race.at {
 		m.start(ctx, e)
 		return nil

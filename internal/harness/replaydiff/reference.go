@@ -23,7 +23,10 @@ type Reference struct {
 type variant struct {
 	restart []int // the steps of the waiting statements, in the order in which they begin again
 	lost    []int // the undecided sessions whose transactions are rolled back; see losses
-	race    race
+	// deferred sends the waiting statements only at the fault. A statement that is merely interrupted keeps the
+	// locks that it has got so far, but those do not outlast its master.
+	deferred bool
+	race     race
 	// slowCommit delays each commit, as replication does. Below REPEATABLE READ, InnoDB releases gap locks when it
 	// prepares a commit, so a waiter can then read before that commit is visible.
 	slowCommit bool
@@ -149,6 +152,12 @@ func (m *imitation) imitateFault(ctx context.Context) error {
 	interrupted, err := m.interrupt(ctx, slices.AppendSeq(slices.Clone(m.restart), maps.Keys(m.refusals)))
 	if err != nil {
 		return err
+	}
+	for _, s := range m.sessions {
+		if s.deferred != nil {
+			interrupted = append(interrupted, s.deferred)
+			s.deferred = nil
+		}
 	}
 	if err := m.rollBackVictims(ctx); err != nil {
 		return err

@@ -165,7 +165,7 @@ func (r *Run) advance(ctx context.Context, end int) error {
 
 func (r *Run) nextStep(end int) int {
 	for i, st := range r.schedule.steps[:end] {
-		if s := r.sessions[st.session]; !r.sent[i] && s.running == nil && !s.omits(st) {
+		if s := r.sessions[st.session]; !r.sent[i] && s.running == nil && s.deferred == nil && !s.omits(st) {
 			return i
 		}
 	}

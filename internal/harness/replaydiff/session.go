@@ -18,6 +18,7 @@ type session struct {
 	prepared map[int]*sql.Stmt // by step
 
 	running     *event
+	deferred    *event   // see variant.deferred
 	transaction []*event // the finished statements of the open transaction
 	aborted     []int    // the transactions that the client has given up
 	unopened    []int    // the nested blocks whose SAVEPOINT has failed
