@@ -117,7 +117,8 @@ func endsRestorableLog(err error) bool {
 func (l *Log) clockError(c *cutter, omitted time.Time) error {
 	advice := "select the position with --before, using a GTID from 'phxsql log find' or 'phxsql log dump'"
 	if c.first != (gtid.GTID{}) {
-		advice = fmt.Sprintf("--before %v restores everything before the first commit after that time; 'phxsql log find' shows the GTIDs of later ones", c.first)
+		advice = fmt.Sprintf("--before %v restores everything before the first commit after that time; "+
+			"'phxsql log find' shows the GTIDs of later ones", c.first)
 	}
 	at := RecoveryTarget{At: omitted.In(l.moment.At.Location())}
 	return hint.Add(fmt.Errorf("%w: a commit at %v follows one that is later than %v", ErrClockStep, at, l.moment),

@@ -22,7 +22,7 @@ import (
 var (
 	roundCount   = flag.Int("schedules-faults", 0, "number of changes of master of TestSchedulesDrill")
 	roundSize    = flag.Int("schedules-batch", 50, "number of schedules of orderly clients that share a change of master")
-	reactingSize = flag.Int("schedules-reacting", 32, "number of further schedules, with clients that ignore or catch errors, repeat transactions, or hold a mutex")
+	reactingSize = flag.Int("schedules-reacting", 32, "number of further schedules, whose clients ignore or catch errors, retry, or hold a mutex")
 	cancelSize   = flag.Int("schedules-cancellations", 24, "number of further schedules, with a client that times out or is killed")
 	roundKinds   = flag.String("schedules-kinds", allFaults, "comma-separated faults, which take turns")
 	onlySchedule = flag.Int("schedules-only", -1, "run only the schedule with this number in each round; see firstReacting")

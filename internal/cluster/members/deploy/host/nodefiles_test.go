@@ -27,7 +27,7 @@ var (
 	// notNodeFiles lists the names in other directories, and those that package datadir deletes.
 	notNodeFiles = strings.Fields("data tls cluster.secret log .log.spare .former")
 	// unseenNodeFiles lists the names that are computed, or that only earlier releases use.
-	unseenNodeFiles = strings.Fields("clients.log slow.log access.log mysqld.next.log node.key.new tokens.json")
+	unseenNodeFiles = strings.Fields("clients.log slow.log access.log mysqld.next.log node.key.new passwords passwords.d tokens.json")
 )
 
 // namesInSource returns the names that the source code uses in a data directory, each with one of its packages.
