@@ -262,13 +262,14 @@ func disturbsTransactionTracker(cmd command, r response) bool {
 }
 
 // simulateError puts the session into the state that it would have if the command had failed with the
-// proxy's error. Only a deadlock (error 1213) ends the transaction.
+// proxy's error. Only a deadlock (error 1213) ends the transaction, unless it asks for a ROLLBACK. The
+// cluster must then behave as if the transaction were open, and must not commit it.
 func simulateError(c *conn, cmd command, r response) {
 	if cmd.op == comExecute {
 		c.statement(cmd.slot).choose(cmd)
 		c.do(command{op: comResetStmt, slot: cmd.slot})
 	}
-	if r.claim() == rolledBack && inTransaction(c) {
+	if r.claim() == rolledBack && !strings.Contains(r.serverError().message, "send ROLLBACK") && inTransaction(c) {
 		c.do(query("ROLLBACK AND NO CHAIN"))
 	}
 	e := r.serverError()

@@ -44,7 +44,10 @@ var RolledBack = wire.Error{
 func (s *Session) HasUnsettledLoss() bool { return s.tx.lossPending || s.tx.told == lossReported }
 
 // errLostLock is the error for a check of a lost transaction's locks. Unlike RolledBack, it leaves the loss pending.
-var errLostLock = RolledBack
+var errLostLock = wire.Error{
+	Code: wire.CodeDeadlock, State: "40001",
+	Message: "Deadlock found when trying to get lock; try restarting transaction (phxsql: the master has changed; it was rolled back; send ROLLBACK)",
+}
 
 // refusalForLoss returns the error that the command must get for a lost transaction, or nil.
 func (c *Command) refusalForLoss(programs Programs) *wire.Error {
