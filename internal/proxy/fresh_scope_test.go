@@ -9,11 +9,15 @@ import (
 	"testing"
 	"time"
 
+	"github.com/go-sql-driver/mysql"
+
+	"github.com/phxsql/phxsql/internal/harness/mysqltest"
+	"github.com/phxsql/phxsql/internal/harness/testenv"
 	"github.com/phxsql/phxsql/internal/mysql/wire"
 	"github.com/phxsql/phxsql/internal/proxy/freshness"
 )
 
-// freshNode is a node that counts the waits for fresh data. The user sha2 reads the binary log.
+// freshNode is a node that counts the waits for fresh data. The user cdc reads the binary log.
 type freshNode struct {
 	waits    atomic.Int32
 	sessions []*sql.Conn
@@ -21,20 +25,22 @@ type freshNode struct {
 
 func startFreshNode(t *testing.T, reads Reads, users ...string) *freshNode {
 	t.Helper()
-	f := new(freshNode)
-	n, server := masterNode(t, func(opt *Options) {
-		realMysqld(t).withTracking(t, opt)
-		opt.Fresh = func(context.Context, time.Duration) error {
-			f.waits.Add(1)
-			return nil
-		}
-		opt.IsLogReader = func(user string, _ func()) bool { return user == "sha2" }
-	})
+	testenv.NotShort(t)
+	server := mysqltest.Start(t, mysqltest.Options{Args: []string{"--performance-schema=ON", "--skip-log-bin"}}) // shows the isolation level
+	server.Exec(t, "CREATE DATABASE t", "CREATE TABLE t.k (id INT PRIMARY KEY)", "INSERT INTO t.k VALUES (1)",
+		"CREATE USER blank, cdc", "GRANT ALL ON *.* TO blank, cdc")
+	f, opt := new(freshNode), testOptions(server.Socket)
+	(&realServer{socket: server.Socket}).withTracking(t, &opt)
+	opt.Fresh = func(context.Context, time.Duration) error {
+		f.waits.Add(1)
+		return nil
+	}
+	opt.IsLogReader = func(user string, _ func()) bool { return user == "cdc" }
+	n := startNode(t, opt)
+	n.SetLocal(true, "")
 	n.SetReads(reads)
-	server.exec(t, "GRANT RELOAD ON *.* TO sha2@localhost, blank@localhost")
-	t.Cleanup(func() { server.exec(t, "REVOKE RELOAD ON *.* FROM sha2@localhost, blank@localhost") })
 	for _, user := range users {
-		c, err := openDB(t, n.ro, user, nil).Conn(t.Context())
+		c, err := openDB(t, n.ro, user, func(c *mysql.Config) { c.Passwd = "" }).Conn(t.Context())
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -134,7 +140,7 @@ func TestLogReadersGetFreshDataIfOthersDoNot(t *testing.T) {
 		second
 		other
 	)
-	startFreshNode(t, Reads{}, "sha2", "sha2", "blank").run(t, []waitStep{
+	startFreshNode(t, Reads{}, "cdc", "cdc", "blank").run(t, []waitStep{
 		{other, readK, 0},
 		{reader, readK, 1},
 		{reader, "SHOW GLOBAL VARIABLES LIKE 'binlog_checksum'", 0},
