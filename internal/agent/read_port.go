@@ -91,11 +91,7 @@ func (c *accountChanges) Last() uint64 { return c.last.Load() }
 func (c *accountChanges) Await(ctx context.Context) (applied uint64, err error) {
 	a := c.agent
 	applied = uint64(a.appliedThrough())
-	index, err := a.group.ReadIndex(ctx)
-	if err == nil {
-		err = a.journal.WaitThrough(ctx, index)
-	}
-	if err != nil {
+	if err := a.awaitAcknowledged(ctx); err != nil {
 		return applied, err
 	}
 	if _, has := c.reads.Has(c.Last()); has || c.Last() <= applied {
