@@ -6,6 +6,7 @@ import (
 	"database/sql/driver"
 	"fmt"
 	"net"
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -21,10 +22,14 @@ import (
 // reviewQuery is how the general query log begins the query of account.PasswordHashes.
 const reviewQuery = "Query SELECT plugin, user, CAST(authentication_string AS BINARY)"
 
+// verificationQuery matches the queries with which the followers verify a changed account, about a
+// second after the change.
+var verificationQuery = regexp.MustCompile(`^Query SELECT CAST\(t\..* FROM mysql\.\w+ t WHERE `)
+
 // usage is what mysqld has recorded for one account.
 type usage struct {
 	commands       []string // of the account's sessions; a login counts as one
-	lookups        []string // statements of the node's own sessions that name the account, except reviews
+	lookups        []string // statements of the node's own sessions that name the account, except those of background work
 	reviews        []string // comparisons of a member's password cache with the account, which run in the background
 	received, sent int      // bytes of the account's open session
 }
@@ -105,6 +110,7 @@ func (m meter) logged(t *testing.T, user string) usage {
 		switch {
 		case slices.Contains(sessions, row["thread_id"]):
 			u.commands = append(u.commands, text)
+		case verificationQuery.MatchString(text):
 		case strings.Contains(text, user) && strings.HasPrefix(text, reviewQuery):
 			u.reviews = append(u.reviews, text)
 		case strings.Contains(text, user):
