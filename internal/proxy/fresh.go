@@ -82,6 +82,10 @@ func (d *dispatcher) awaitFreshData() result {
 	return nextOrRefuse(err)
 }
 
+// errLocalLock refuses a named lock, which would not exclude the sessions of other nodes.
+var errLocalLock = new(failure(wire.CodePreventedByOption, stateGeneral, "a lock of GET_LOCK() on the read-only port excludes only "+
+	"the sessions of this node; take it on the read-write port, or run SET @phxsql_reads = 'any' to accept that"))
+
 // await returns errDetached, or a *wire.Error that must be sent to the client.
 func (p *readPolicy) await(s *session, c *state.Command) error {
 	if c.Code() == wire.ComChangeUser {
@@ -93,6 +97,8 @@ func (p *readPolicy) await(s *session, c *state.Command) error {
 	switch {
 	case !readsData(c):
 		return nil
+	case p.isFresh(s) && c.TakesNamedLock(s.port.proxy.opt.Programs):
+		return errLocalLock
 	case assigns: // the command may request fresh reads for its own later statements
 		return awaitRequested(s, Reads{Wait: true})
 	case p.isDefault():
@@ -290,6 +296,14 @@ func (p *readPolicy) refresh(s *session) {
 			p.value = value
 		}
 	}
+}
+
+// isFresh reports whether neither the session nor the operator has accepted old data.
+func (p *readPolicy) isFresh(s *session) bool {
+	if p.isDefault() {
+		return s.port.proxy.reads.Load().fresh()
+	}
+	return strings.EqualFold(p.value, readsFresh)
 }
 
 // isDefault reports whether the session has no requirement of its own.

@@ -92,7 +92,10 @@ func TestOnlyReadsOfReplicatedDataWaitByDefault(t *testing.T) {
 		{0, "SHOW FULL PROCESSLIST", 0},
 		{0, "SELECT COUNT(*) FROM information_schema.processlist WHERE time > 1", 0},
 		{0, "SELECT COUNT(*) FROM information_schema.processlist;", 0},
+		{0, "SELECT GET_LOCK('a', 0) /* fails */", 0}, // other nodes would not see the lock
+		{0, "SELECT GET_LOCK(id, 0) FROM k /* fails */", 0},
 		{0, "SET @phxsql_reads = 'any'", 0},
+		{0, "SELECT GET_LOCK('a', 0)", 0},
 		{0, readK, 0},
 	})
 }

@@ -346,3 +346,25 @@ func (c *Command) ConfirmRelease(r *protocol.Response) {
 		r.Payloads[len(r.Payloads)-2] = []byte(c.rowOfOne())
 	}
 }
+
+// TakesNamedLock reports whether a query or a prepared statement is known to call GET_LOCK, either
+// itself or in a procedure. It does not look into dynamic SQL.
+func (c *Command) TakesNamedLock(programs Programs) bool {
+	if code := c.Code(); code != wire.ComQuery && code != wire.ComStmtExecute {
+		return false
+	}
+	takes := func(e statement.Effects) bool {
+		return e&(statement.TakesLocks|statement.RunsDynamicSQL) == statement.TakesLocks
+	}
+	for i := range c.Analysis.Statements {
+		st := &c.Analysis.Statements[i]
+		if (st.Lock != nil && st.Lock.Action == statement.Acquire) || (takes(st.Effects) && !st.LocksInstance) {
+			return true
+		}
+	}
+	if !c.Analysis.Has(statement.Call) {
+		return false
+	}
+	effects, _ := programs.Effects(c.Analysis.Names)
+	return takes(effects)
+}

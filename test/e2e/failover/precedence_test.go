@@ -61,7 +61,7 @@ func writersGoBeforeReaders(t *testing.T, c *drill.Cluster) {
 		{begin + ";SELECT * FROM p.t", alter},
 		{"HANDLER p.t OPEN", alter},
 		{"LOCK INSTANCE FOR BACKUP", alter},
-		{"DO GET_LOCK('p', 100)", "DO GET_LOCK('p', 100), RELEASE_LOCK('p')"},
+		{"SET @phxsql_reads = 'any';DO GET_LOCK('p', 100)", "DO GET_LOCK('p', 100), RELEASE_LOCK('p')"},
 	} {
 		t.Log(x.lock)
 		reader := nextReader(strings.Split(x.lock, ";")...)

@@ -123,7 +123,7 @@ func (x *cell) lockForReading(addr string) {
 	x.hold(addr, "FLUSH TABLES o.exported FOR EXPORT")
 	x.hold(addr, "BEGIN", "SELECT * FROM o.opened")
 	x.hold(addr, "START TRANSACTION READ ONLY", "SELECT * FROM o.source WHERE id = 1 FOR SHARE")
-	x.hold(addr, "SELECT GET_LOCK('overlap', 60)")
+	x.hold(addr, "SET @phxsql_reads = 'any'", "SELECT GET_LOCK('overlap', 60)")
 }
 
 func (x *cell) lockForWriting(addr string) {
