@@ -114,7 +114,7 @@ func (n localNode) HasClients(ctx context.Context) (bool, error) { return n.db.A
 func (n localNode) SetDefaults(ctx context.Context) error {
 	_, err := n.settings.Change(ctx, func(*journal.Settings) (entry.Change, error) {
 		set := map[string]string{addressesKey: "true"}
-		if n.settings.Now().Proxy.AccountHosts == config.HostsWarn {
+		if n.settings.Now().Proxy.AccountHosts != config.HostsIgnore {
 			set[config.AccountHostsKey] = config.HostsEnforce
 		}
 		return entry.Change{By: "init", Set: set}, nil

@@ -352,7 +352,7 @@ func Default() Config {
 		Copy:        Copy{Rate: 100 << 20, ReplayRate: 8 << 20},
 		Flow:        Flow{MaxLag: Duration(5 * time.Second)},
 		Replication: Replication{BatchedApply: true, ConcurrentAlter: true, GroupCommit: true, MaxReaderDelay: Duration(5 * time.Second)},
-		Proxy: Proxy{MaxConnections: 4000, ConnectTimeout: Duration(10 * time.Second), Reads: "fresh", KeepPasswords: true, AccountHosts: HostsWarn,
+		Proxy: Proxy{MaxConnections: 4000, ConnectTimeout: Duration(10 * time.Second), Reads: "fresh", KeepPasswords: true, AccountHosts: HostsEnforce,
 			ReplayTransactions: true, RefuseCrashingFor: Duration(10 * time.Minute), UnreadyWait: Duration(6 * time.Second),
 			BalancerWait: Duration(3 * time.Minute)},
 		ReadPort:   ReadPort{Forward: ForwardStale, MaxStaleness: Duration(proxy.DefaultMaxStaleness)},

@@ -149,3 +149,24 @@ func PassthroughMembers(members []api.MemberStatus) (faults config.Faults) {
 	}
 	return faults
 }
+
+// IgnoredHosts returns a fault for each member of release 1.4 that admits clients on other machines
+// to accounts at localhost, unless the operator has accepted that. The upgrade would either lock
+// those clients out, or leave the accounts exposed.
+func IgnoredHosts(st api.Status) (faults config.Faults) {
+	if st.ClusterVersion >= release.V5 {
+		return nil
+	}
+	for _, m := range st.Members {
+		for _, p := range slices.Concat(m.Problems, m.Notices) {
+			if strings.HasSuffix(p.Reason, "can log in to accounts at localhost") {
+				faults = append(faults, config.Fault{
+					Key: m.DisplayName(), Reason: p.Reason,
+					Hint: "give those clients accounts for the host '%', set " + config.AccountHostsKey + " to " + config.HostsEnforce +
+						" and proxy.client_addresses to true; or set " + config.AccountHostsKey + " to " + config.HostsIgnore + " to accept it",
+				})
+			}
+		}
+	}
+	return faults
+}

@@ -315,10 +315,7 @@ func (r storedRelease) checkSettings(t *testing.T, c *drill.Cluster) {
 	var shown api.SettingsResult
 	fixture.NoError(t, json.Unmarshal([]byte(fixture.MustRun(t, t.Context(), c, "config", "show", "-o", "json")), &shown))
 	values := r.settings()
-	values["proxy.account_hosts"] = "warn"
-	if r.minor >= 2 {
-		values["proxy.account_hosts"] = "enforce"
-	}
+	values["proxy.account_hosts"] = "enforce"
 	values["proxy.client_addresses"] = strconv.FormatBool(r.minor >= secondBuild)
 	for key, want := range values {
 		if option, ok := strings.CutPrefix(key, "mysqld."); ok {

@@ -52,6 +52,9 @@ func (p *plan) checkRemoved() {
 	}
 	faults := rolling.RemovedSettings(slices.Collect(maps.Values(p.members[0].Settings)))
 	faults = append(faults, p.refusedReaders()...)
+	if p.cluster != nil {
+		faults = append(faults, peers.IgnoredHosts(*p.cluster)...)
+	}
 	others := p.staying()
 	for _, m := range p.members {
 		file, _ := host.Parse(m.Values) // the host has loaded it

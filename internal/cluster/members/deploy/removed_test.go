@@ -51,6 +51,11 @@ func TestUpgradeIsRefusedWhileRemovedOptionIsInUse(t *testing.T) {
 	running := func(m *machine) {
 		m.Status.Members[0].Notices = []api.Problem{{Name: "tls_passthrough", Reason: key + " makes mysqld terminate TLS"}}
 	}
+	ignoresHosts := func(m *machine) {
+		m.Status.ClusterVersion = 0
+		m.Status.Members[0].Notices = []api.Problem{{Name: "account_hosts",
+			Reason: "proxy.client_addresses is false, so clients on other machines can log in to accounts at localhost"}}
+	}
 	inCluster := func(m *machine) {
 		m.Settings[key] = api.Setting{Key: key, Value: "TLS_AES_128_GCM_SHA256", From: "cluster"}
 	}
@@ -63,6 +68,7 @@ func TestUpgradeIsRefusedWhileRemovedOptionIsInUse(t *testing.T) {
 		"in a file":      {upgrade, inFile, "with --unset " + key + " first"},
 		"still running":  {upgrade, running, "delete " + key + " from its file or environment;"},
 		"in the cluster": {upgrade, inCluster, "run 'phxsql config unset " + key + "'"},
+		"ignored hosts":  {upgrade, ignoresHosts, "set proxy.account_hosts to enforce"},
 		"a new host":     {Options{Replace: "db3"}, running, "runs with TLS passthrough"},
 		"both at once": {Options{Upgrade: true, Replace: "db3", HostValues: map[string]config.Values{"db1": unset}},
 			inFile, "with --unset " + key + " first"},

@@ -24,6 +24,7 @@ func checkRemoved(ctx context.Context, c *api.Client) error {
 		return err
 	}
 	faults := append(RemovedSettings(settings.Settings), peers.PassthroughMembers(st.Members)...)
+	faults = append(faults, peers.IgnoredHosts(st)...)
 	readers, err := checkReaders(ctx, c, st)
 	if err != nil {
 		return err
