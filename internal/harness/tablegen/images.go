@@ -1,6 +1,7 @@
 package tablegen
 
 import (
+	"crypto/rand"
 	"database/sql"
 	"fmt"
 	"io"
@@ -31,11 +32,12 @@ func Images(t testing.TB, conn *sql.Conn, schema, name string) []string {
 	scan(conn.QueryRowContext(t.Context(), `SELECT @@log_bin_basename, GROUP_CONCAT(extra LIKE '%VIRTUAL%' ORDER BY ordinal_position SEPARATOR '')
 		FROM information_schema.columns WHERE table_schema = ? AND table_name = ?`, schema, name), &base, &virtual)
 	scan(conn.QueryRowContext(t.Context(), "SHOW BINARY LOG STATUS"), &file, &start, &unused, &unused, &unused)
-	Exec(t, conn, "SET SESSION binlog_row_image = FULL, binlog_transaction_compression = OFF", "XA START 'images'",
+	xid := "'" + rand.Text() + "'" // a follower may still be ending the transaction of its master's call
+	Exec(t, conn, "SET SESSION binlog_row_image = FULL, binlog_transaction_compression = OFF", "XA START "+xid,
 		"DELETE /*+ SET_VAR(foreign_key_checks = OFF) */ FROM "+qualified(schema, name))
 	var deleted int
 	scan(conn.QueryRowContext(t.Context(), "SELECT ROW_COUNT()"), &deleted)
-	Exec(t, conn, "XA END 'images'", "XA PREPARE 'images'", "XA ROLLBACK 'images'")
+	Exec(t, conn, "XA END "+xid, "XA PREPARE "+xid, "XA ROLLBACK "+xid)
 	events, err := readFrom(filepath.Join(filepath.Dir(base), file), start)
 	rows := deletedRows(events, name, virtual)
 	if err != nil || len(rows) != deleted {
