@@ -22,6 +22,9 @@ var callConfirmVisible = peers.Declare[uint64, freshness.Confirmation]("confirm_
 // configureFreshReads sets the options with which the read-only port provides fresh data.
 func (a *Agent) configureFreshReads(po *proxy.Options, g *gates, reads *freshness.Reads) {
 	po.Fresh = reads.Wait
+	po.HasPendingDDL = func() bool {
+		return a.journal.LastStatement() > max(a.appliedThrough(), paxos.Instance(reads.Applied()))
+	}
 	po.HasSource = a.hasSource
 	po.IsLogReader = (&readerAccounts{agent: a}).Has
 

@@ -73,11 +73,8 @@ func (d *dispatcher) awaitFreshData() result {
 	}
 	s.stages.unconfirmed.Store(false)
 	err := p.await(s, &d.command)
-	if err != nil { // the command is not executed, so it assigns and locks nothing
+	if err != nil { // the command is not executed, so it assigns nothing
 		p.changed = false
-		s.mu.Lock()
-		p.scope.end(s, true)
-		s.mu.Unlock()
 	}
 	return nextOrRefuse(err)
 }
@@ -92,7 +89,10 @@ func (p *readPolicy) await(s *session, c *state.Command) error {
 		s.stages.login.await(s)
 	}
 	p.refresh(s)
-	needed := p.scope.needsFreshData(s, c)
+	if err := p.scope.unlockBeforeRead(s, c); err != nil {
+		return err
+	}
+	need := p.scope.need(s, c)
 	assigns := p.observe(c, s.port.proxy.opt.Programs)
 	switch {
 	case !readsData(c):
@@ -102,7 +102,7 @@ func (p *readPolicy) await(s *session, c *state.Command) error {
 	case assigns: // the command may request fresh reads for its own later statements
 		return awaitRequested(s, Reads{Wait: true})
 	case p.isDefault():
-		return p.awaitDefault(s, c, needed)
+		return p.awaitDefault(s, c, need)
 	}
 	reads, err := ParseReads(p.value)
 	if err != nil {
@@ -126,14 +126,14 @@ func awaitRequested(s *session, reads Reads) error {
 	})
 }
 
-// awaitDefault applies the node's requirement. The parameter needed is the decision of readScope.
+// awaitDefault applies the node's requirement.
 //
 // Readers of the binary log always get fresh data. Such a tool reads tables on one connection, and
 // the log on another. With older tables, it would overwrite a new row with an old one.
-func (p *readPolicy) awaitDefault(s *session, c *state.Command, needed bool) error {
+func (p *readPolicy) awaitDefault(s *session, c *state.Command, need dataNeed) error {
 	proxy := s.port.proxy
 	reads := *proxy.reads.Load()
-	if needed && !reads.fresh() && p.scope.readsLog(s) {
+	if need != needsNothing && !reads.fresh() && p.scope.readsLog(s) {
 		reads = Reads{Wait: true}
 	}
 	if reads.Lag == 0 {
@@ -141,28 +141,34 @@ func (p *readPolicy) awaitDefault(s *session, c *state.Command, needed bool) err
 			return err
 		}
 	}
-	if !needed {
+	if need == needsNothing {
 		return nil
 	}
-	err := awaitReads(s, reads, func(ctx context.Context) error { return s.awaitUnlessStale(ctx, reads.Lag) })
+	err := awaitReads(s, reads, func(ctx context.Context) error { return s.awaitUnlessStale(ctx, reads.Lag, need) })
 	if stale, ok := errors.AsType[*staleError](err); ok {
 		return s.refuseStaleRead(noFreshDataText + stale.Error())
 	}
 	return err
 }
 
+// ddlWait is how long a command with needsFreshDataUnlessDDL waits for DDL.
+const ddlWait = 100 * time.Millisecond
+
 // staleError is the failure of a wait for fresh data.
 type staleError struct{ error }
 
 // awaitUnlessStale waits for the local server, and returns a *staleError if that fails. It gives up
 // once the server lags so far that another member would serve the client's next connection.
-func (s *session) awaitUnlessStale(ctx context.Context, lag time.Duration) error {
-	proxy := s.port.proxy
+func (s *session) awaitUnlessStale(ctx context.Context, lag time.Duration, need dataNeed) error {
+	proxy, interval := s.port.proxy, minStaleWait
+	if need == needsFreshDataUnlessDDL {
+		interval = ddlWait
+	}
 	for {
-		step, cancel := context.WithTimeout(ctx, minStaleWait)
+		step, cancel := context.WithTimeout(ctx, interval)
 		err := proxy.opt.Fresh(step, lag)
 		cancel()
-		if err == nil {
+		if err == nil || (need == needsFreshDataUnlessDDL && ctx.Err() == nil && proxy.opt.HasPendingDDL != nil && proxy.opt.HasPendingDDL()) {
 			return nil
 		}
 		if !errors.Is(err, context.DeadlineExceeded) || ctx.Err() != nil || (proxy.refusesForwardedReads() && s.hasOtherReadServer()) {

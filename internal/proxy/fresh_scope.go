@@ -7,6 +7,7 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/rewrite"
 	"github.com/phxsql/phxsql/internal/mysql/wire"
 	"github.com/phxsql/phxsql/internal/platform/socket"
+	"github.com/phxsql/phxsql/internal/proxy/protocol"
 	"github.com/phxsql/phxsql/internal/proxy/state"
 	"github.com/phxsql/phxsql/internal/proxy/statement"
 )
@@ -28,25 +29,81 @@ type readScope struct {
 	}
 
 	// The session's mu guards these fields.
-	inSnapshot bool // the open transaction has run a query, or has begun with a snapshot
-	locking    bool // the current command is only the session's first lock on tables
+	snapshot snapshotState // of the open transaction
+	proves   bool          // a row in the response to the current command proves the snapshot
+	locking  bool          // the current command locks tables
+	global   bool          // the session had the global read lock before the current command
 }
 
-// needsFreshData reports whether a command needs fresh data. It must see each command.
-func (r *readScope) needsFreshData(s *session, c *state.Command) bool {
+// snapshotState is what the proxy knows about a transaction's snapshot. The server does not report it.
+type snapshotState uint8
+
+const (
+	noSnapshot       snapshotState = iota
+	possibleSnapshot               // a query of a table has run
+	certainSnapshot
+)
+
+// dataNeed is the decision of readScope about a command.
+type dataNeed uint8
+
+const (
+	needsNothing dataNeed = iota
+	needsFreshData
+	// needsFreshDataUnlessDDL is for a query that may have a snapshot already. Its transaction may
+	// block DDL that the follower must apply, so it does not wait long for DDL. If it then takes the
+	// snapshot, that is still no older than the transaction's first query.
+	needsFreshDataUnlessDDL
+)
+
+// need decides whether a command needs fresh data. It must see each command.
+func (r *readScope) need(s *session, c *state.Command) dataNeed {
 	locks := &s.port.proxy.readLocks
-	use, holds := dataUseOf(c), locks.has(s)
+	use := dataUseOf(c)
+	holder, holds := locks.of(s)
 	s.mu.Lock()
 	inTransaction := s.serverInTransaction()
-	inSnapshot := r.inSnapshot && inTransaction && use != statement.UsesLatestData && !endsTransaction(c)
-	r.inSnapshot = inSnapshot || use == statement.UsesSnapshot || use == statement.TakesSnapshot
-	r.locking = locksTables(c) && len(c.Analysis.Statements) == 1 && !holds
+	if !inTransaction || use == statement.UsesLatestData || endsTransaction(c) {
+		r.snapshot = noSnapshot
+	}
+	snapshot := r.snapshot
+	switch use {
+	case statement.TakesSnapshot:
+		r.snapshot = certainSnapshot
+	case statement.UsesSnapshot, statement.ShowsSnapshot:
+		r.snapshot = max(r.snapshot, possibleSnapshot)
+	}
+	r.proves = use == statement.ShowsSnapshot
+	r.locking, r.global = locksTables(c), holder.global
 	s.mu.Unlock()
 
-	needs := use != statement.UsesNoData && !holds && !r.joinsDump(s, use) && (!inSnapshot || !r.isolation.isRepeatable(s))
+	need := needsNothing
+	switch {
+	case use == statement.UsesNoData, holds, r.joinsDump(s, use):
+	case snapshot == noSnapshot, !r.isolation.isRepeatable(s):
+		need = needsFreshData
+	case snapshot == possibleSnapshot:
+		need = needsFreshDataUnlessDDL
+	}
 	r.isolation.observe(c, s.port.proxy.opt.Programs, inTransaction)
 	locks.observe(s, c)
-	return needs
+	return need
+}
+
+// unlockBeforeRead releases the session's tables if the command begins by doing that, and then reads.
+// The command can then wait for fresh data without blocking replication.
+func (r *readScope) unlockBeforeRead(s *session, c *state.Command) error {
+	locks := &s.port.proxy.readLocks
+	holder, holds := locks.of(s)
+	if !holds || c.Code() != wire.ComQuery || len(c.Analysis.Statements) == 0 || dataUseOf(c) == statement.UsesNoData {
+		return nil
+	}
+	first := &c.Analysis.Statements[0]
+	if first.Kind != statement.UnlockTables && (holder.global || (first.Kind != statement.LockTables && !first.Begins)) {
+		return nil
+	}
+	locks.release(s)
+	return c.UnlockTables(&s.dispatcher)
 }
 
 // joinsDump reports whether a command belongs to a dump that another session of the same user has
@@ -67,14 +124,19 @@ func (r *readScope) readsLog(s *session) bool {
 	return r.reader.is
 }
 
-// end is the observer that forgets the lock of a failed command. It also forgets the snapshot,
-// because the error may have ended the transaction. The caller holds the session's mu.
-func (r *readScope) end(s *session, failed bool) {
-	if failed && r.locking {
+// end is the observer that learns from a response. A failed LOCK TABLES has released the session's
+// earlier locks too, and any error may have ended the transaction. The caller holds the session's mu.
+func (r *readScope) end(s *session, response protocol.Summary) {
+	failed := response.Code != 0
+	if failed && r.locking && !r.global {
 		s.port.proxy.readLocks.release(s)
 	}
-	r.inSnapshot = r.inSnapshot && !failed
-	r.locking = false
+	if failed {
+		r.snapshot = noSnapshot
+	} else if r.proves && response.RowsSent > 0 {
+		r.snapshot = certainSnapshot
+	}
+	r.proves, r.locking = false, false
 }
 
 func dataUseOf(c *state.Command) statement.DataUse {
@@ -175,11 +237,11 @@ func (l *readLocks) observe(s *session, c *state.Command) {
 	}
 }
 
-func (l *readLocks) has(s *session) bool {
+func (l *readLocks) of(s *session) (holder lockHolder, holds bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	_, has := l.holders[s]
-	return has
+	holder, holds = l.holders[s]
+	return holder, holds
 }
 
 func (l *readLocks) release(s *session) {

@@ -4,6 +4,7 @@ import (
 	"context"
 	"database/sql"
 	"errors"
+	"fmt"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -19,7 +20,9 @@ import (
 
 // freshNode is a node that counts the waits for fresh data. The user cdc reads the binary log.
 type freshNode struct {
+	server   *mysqltest.Server
 	waits    atomic.Int32
+	blocked  atomic.Bool // the node is waiting to apply DDL
 	sessions []*sql.Conn
 }
 
@@ -29,12 +32,17 @@ func startFreshNode(t *testing.T, reads Reads, users ...string) *freshNode {
 	server := mysqltest.Start(t, mysqltest.Options{Args: []string{"--performance-schema=ON", "--skip-log-bin"}}) // shows the isolation level
 	server.Exec(t, "CREATE DATABASE t", "CREATE TABLE t.k (id INT PRIMARY KEY)", "INSERT INTO t.k VALUES (1)",
 		"CREATE USER blank, cdc", "GRANT ALL ON *.* TO blank, cdc")
-	f, opt := new(freshNode), testOptions(server.Socket)
+	f, opt := &freshNode{server: server}, testOptions(server.Socket)
 	(&realServer{socket: server.Socket}).withTracking(t, &opt)
-	opt.Fresh = func(context.Context, time.Duration) error {
+	opt.Fresh = func(ctx context.Context, _ time.Duration) error {
 		f.waits.Add(1)
+		if f.blocked.Load() {
+			<-ctx.Done()
+			return ctx.Err()
+		}
 		return nil
 	}
+	opt.HasPendingDDL = f.blocked.Load
 	opt.IsLogReader = func(user string, _ func()) bool { return user == "cdc" }
 	n := startNode(t, opt)
 	n.SetLocal(true, "")
@@ -120,6 +128,44 @@ func TestTransactionWaitsUntilItHasSnapshot(t *testing.T) {
 	})
 }
 
+// A query that the proxy takes as proof of a snapshot must have one on the server, which then hides
+// a later write.
+func TestQueryWithoutSnapshotDoesNotEndWaits(t *testing.T) {
+	f := startFreshNode(t, Reads{Wait: true}, "blank")
+	proofs := 0
+	for i, query := range []string{
+		readK, readK + " WHERE id IN (1, 2) ORDER BY id LIMIT 1", "SELECT a.id FROM t.k a LEFT JOIN k b ON a.id = b.id",
+		readK + " LIMIT 0", readK + " WHERE 1 = 0", readK + " WHERE id IN (NULL)", readK + " WHERE id IS NULL",
+		"SELECT COUNT(*) FROM k WHERE FALSE", "SELECT 1 FROM k WHERE FALSE HAVING COUNT(*) = 0",
+		readK + " WHERE FALSE UNION SELECT 1", "SELECT 1 FROM k RIGHT JOIN information_schema.engines ON FALSE",
+		"WITH a AS (SELECT 1) SELECT * FROM a", "SELECT * FROM JSON_TABLE('[1]', '$[*]' COLUMNS (a INT PATH '$')) j",
+		"SELECT (SELECT id FROM k LIMIT 0)", "SELECT 1 WHERE NOT EXISTS (SELECT 1 FROM k WHERE FALSE)",
+	} {
+		f.run(t, []waitStep{{0, "BEGIN", 0}, {0, query, 1}})
+		f.server.Exec(t, fmt.Sprintf("INSERT INTO t.k VALUES (%d)", 100+i))
+		var sees bool
+		if err := f.sessions[0].QueryRowContext(t.Context(), fmt.Sprintf("SELECT COUNT(*) FROM k WHERE id = %d", 100+i)).Scan(&sees); err != nil {
+			t.Fatal(err)
+		}
+		if waited := f.waits.Swap(0) > 0; !waited && sees {
+			t.Errorf("after %s, the transaction has taken its snapshot without waiting", query)
+		} else if !waited {
+			proofs++
+		}
+	}
+	if proofs != 3 {
+		t.Errorf("%d queries have ended the waits, want 3", proofs)
+	}
+}
+
+// The follower's DDL may wait for the transaction.
+func TestTransactionThatMayHaveSnapshotDoesNotWaitForDDL(t *testing.T) {
+	f := startFreshNode(t, Reads{Wait: true}, "blank")
+	f.run(t, []waitStep{{0, "BEGIN", 0}, {0, "SELECT COUNT(*) FROM k", 1}})
+	f.blocked.Store(true)
+	f.run(t, []waitStep{{0, readK, 1}, {0, readK, 0}})
+}
+
 func TestOnlyDumpIsExemptWhileItLocksTables(t *testing.T) {
 	const (
 		dump, worker = 0, 1
@@ -128,8 +174,11 @@ func TestOnlyDumpIsExemptWhileItLocksTables(t *testing.T) {
 	startFreshNode(t, Reads{Wait: true}, "blank", "blank").run(t, []waitStep{
 		{dump, "LOCK TABLES missing READ /* fails */", 1}, {dump, readK, 1},
 		{dump, "LOCK TABLES k READ", 1}, {dump, readK, 0}, {worker, readK, 1}, {worker, snapshot, 1}, {worker, "COMMIT", 0},
-		{dump, "FLUSH TABLE WITH READ LOCK /* fails */", 0}, {dump, readK, 0},
-		{dump, "UNLOCK TABLES", 0}, {dump, readK, 1},
+		{dump, "FLUSH TABLE WITH READ LOCK /* fails */", 0}, {dump, "UNLOCK TABLES", 0}, {dump, readK, 1},
+		{dump, "LOCK TABLES k READ", 1}, {dump, "LOCK TABLES k READ", 1}, {dump, readK, 0}, // the second lock replaces the first
+		{dump, "LOCK TABLES missing READ /* fails */", 1}, {dump, readK, 1},
+		{dump, "LOCK TABLES k READ", 1}, {dump, snapshot, 1}, {dump, "COMMIT", 0},
+		{dump, "LOCK TABLES k READ; DO GET_LOCK('a', 0) /* fails */", 0}, {dump, readK, 1}, // the proxy refuses the command
 		{dump, "LOCK TABLES k READ", 1}, {dump, "BEGIN", 0}, {dump, readK, 1}, {dump, "COMMIT", 0}, // BEGIN releases table locks
 		{dump, "FLUSH TABLES WITH READ LOCK", 1}, {dump, snapshot, 0}, {worker, readK, 1}, {worker, snapshot, 0}, {worker, readK, 0},
 		{dump, "UNLOCK TABLES", 0}, {dump, readK, 0}, {worker, readK, 0}, {dump, "COMMIT", 0}, {worker, "COMMIT", 0},

@@ -149,7 +149,7 @@ func init() {
 		{on: responded | needsNoResponse, ended: func(s *session, e commandEnd) { s.stages.replay.end(s, e) }},
 		{on: responded, ended: (*session).settleRelease},
 		{on: serverResponded, ended: (*session).settleTableLocks},
-		{on: serverResponded, ended: func(s *session, e commandEnd) { s.stages.reads.scope.end(s, e.response.Code != 0) }},
+		{on: responded, ended: func(s *session, e commandEnd) { s.stages.reads.scope.end(s, e.response) }},
 		{on: serverResponded, ended: (*session).noteUnknownState},
 		{on: attemptCauses, ended: func(s *session, _ commandEnd) { s.stages.guard.commandEnded() }},
 		{on: attemptCauses, ended: func(s *session, _ commandEnd) { s.dispatcher.settleRollback() }},

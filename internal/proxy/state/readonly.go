@@ -150,3 +150,8 @@ func (c *Command) EndForcedReadOnly(conn Conn) error {
 	s.forcedReadOnly = false
 	return server{conn, s.caps}.exec("SET SESSION transaction_read_only = OFF")
 }
+
+// UnlockTables releases the session's tables before a command that would release them itself.
+func (c *Command) UnlockTables(conn Conn) error {
+	return server{conn, c.session.caps}.exec("UNLOCK TABLES")
+}

@@ -16,8 +16,11 @@ const (
 	// UsesDefinitions is for a statement that locks no rows and may take no snapshot, such as SHOW,
 	// USE, or a query of information_schema.
 	UsesDefinitions
-	// UsesSnapshot is for a query of a table that locks no rows.
+	// UsesSnapshot is for a query of a table that locks no rows. It takes no snapshot if the optimizer
+	// finds that it need not read the table, as with LIMIT 0.
 	UsesSnapshot
+	// ShowsSnapshot is for such a query if it can return a row only by reading its table.
+	ShowsSnapshot
 	// TakesSnapshot is for START TRANSACTION WITH CONSISTENT SNAPSHOT.
 	TakesSnapshot
 )
@@ -36,6 +39,8 @@ func (s *Statement) DataUse(t sqltext.Tokens) DataUse {
 		return UsesDefinitions
 	case !query || locksRows(t):
 		return UsesLatestData
+	case returnsTableRows(t):
+		return ShowsSnapshot
 	case namesUserTable(t):
 		return UsesSnapshot
 	}
@@ -98,6 +103,23 @@ func namesUserTable(t sqltext.Tokens) bool {
 		}
 	}
 	return false
+}
+
+// returnsTableRows reports whether a query begins with a table, and has nothing that can produce a
+// row without one of that table, such as an aggregate function.
+func returnsTableRows(t sqltext.Tokens) bool {
+	from := t.Find(0, "from")
+	if !t.Is(0, "select") || from < 0 || !namesUserTable(t[from:min(from+2, len(t))]) {
+		return false
+	}
+	where, rest := t.Find(from, "where"), t.Find(from, "group", "having", "order", "window")
+	for i, one := range t {
+		inCondition := where >= 0 && i > where && (rest < 0 || i < rest)
+		if one.Is("union", "right", "rollup") || (one.Is("(") && !inCondition) {
+			return false
+		}
+	}
+	return true
 }
 
 func locksRows(t sqltext.Tokens) bool {
