@@ -48,7 +48,10 @@ lost, and has not been promoted, 'off' ends the wait.`,
 
 // renderReadOnly prints a note in the status output if the cluster is in read-only mode.
 func renderReadOnly(w io.Writer, st api.Status) {
-	if st.ReadOnly {
+	switch {
+	case st.Superseded && !st.HasSource():
+		fmt.Fprintln(w, "\nanother server has taken over, so the cluster is read-only and lacks newer writes; 'phxsql standby rejoin' makes it a standby")
+	case st.ReadOnly && !st.Superseded:
 		fmt.Fprintln(w, "\nthe cluster is in read-only mode; 'phxsql read-only off' or 'phxsql import finish' ends it")
 	}
 }

@@ -25,7 +25,7 @@ func (a *Agent) configureFreshReads(po *proxy.Options, g *gates, reads *freshnes
 	po.HasPendingDDL = func() bool {
 		return a.journal.LastStatement() > max(a.appliedThrough(), paxos.Instance(reads.Applied()))
 	}
-	po.HasSource = a.hasSource
+	po.HasSource = func() bool { return a.hasSource() || a.settings.Superseded() }
 	po.IsLogReader = (&readerAccounts{agent: a}).Has
 
 	a.accountChanges.reads = reads

@@ -256,6 +256,7 @@ func (a *Agent) Status(context.Context) (api.Status, error) {
 			placement.PreferredMemberProblems(st.Members, &a.settings.Now().Switchover))...)
 	}
 	st.ReadOnly, st.ReadShares = a.settings.ReadOnly(), activity.ReadShares(st.Members)
+	st.Superseded = a.settings.Superseded()
 	st.MasterReads = activity.MasterReadReasons(st.Members)
 	st.KeylessTables = a.keyless.Tables()
 	if st.Partition != nil {

@@ -115,8 +115,8 @@ func (p *readPolicy) await(s *session, c *state.Command) error {
 func awaitRequested(s *session, reads Reads) error {
 	proxy := s.port.proxy
 	if hasSource := proxy.opt.HasSource; reads.fresh() && hasSource != nil && hasSource() {
-		return noFreshData(errors.New("the cluster replicates asynchronously from a source server; " +
-			"read through the read-write port, or send SET @phxsql_reads = 'any' as a command of its own"))
+		return noFreshData(errors.New("another server acknowledges this cluster's writes; " +
+			"read from that server, or send SET @phxsql_reads = 'any' as a command of its own"))
 	}
 	return awaitReads(s, reads, func(ctx context.Context) error {
 		if err := proxy.opt.Fresh(ctx, reads.Lag); err != nil {

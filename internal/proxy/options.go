@@ -63,8 +63,8 @@ type Options struct {
 	Fresh func(ctx context.Context, lag time.Duration) error
 	// HasPendingDDL, if set, reports whether the log has a statement that the local server may not have applied.
 	HasPendingDDL func() bool
-	// HasSource, if set, reports whether the cluster replicates from a source server. The source
-	// then acknowledges writes before Fresh can know of them.
+	// HasSource, if set, reports whether the cluster replicates from another server, or has been
+	// superseded by one. That server acknowledges writes before Fresh can know of them.
 	HasSource func() bool
 	// Confirmer, if set, confirms that the master has committed what a fresh read has seen.
 	Confirmer *freshness.Confirmer

@@ -37,6 +37,11 @@ type Problem struct {
 	Hint   string `json:"hint,omitempty"`
 }
 
+// HasSource reports whether the cluster replicates from an external server.
+func (s Status) HasSource() bool {
+	return slices.ContainsFunc(s.Members, func(m MemberStatus) bool { return m.Follow != nil })
+}
+
 // Report adds each entry to the member's problems or notices, according to its declared severity.
 func (m *MemberStatus) Report(found ...Problem) {
 	for _, p := range found {
@@ -103,6 +108,8 @@ type Status struct {
 	MasterReads []MasterReadReason `json:"master_reads,omitempty"`
 	// ReadOnly is set while the cluster is in read-only mode.
 	ReadOnly bool `json:"read_only,omitempty"`
+	// Superseded is set in read-only mode if another server has taken over from this cluster.
+	Superseded bool `json:"superseded,omitempty"`
 	// KeylessTables lists the large tables without a usable key on the responding node's mysqld.
 	KeylessTables *KeylessTables `json:"keyless_tables,omitempty"`
 	// Operations lists the running planned operations, without their logs.

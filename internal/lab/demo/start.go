@@ -9,6 +9,7 @@ import (
 	"io/fs"
 	"os"
 	"os/exec"
+	"slices"
 	"strings"
 	"sync"
 	"syscall"
@@ -306,7 +307,7 @@ func poll(ctx context.Context, each []*api.Client, cluster, unfinished bool) (ap
 			blank++
 			continue
 		}
-		if _, err := launch.Serving(st.Members); err != nil {
+		if _, err := launch.Serving(st.Members); err != nil && !isStandby(st) {
 			return last, fmt.Sprintf("node%d reports: %v", i+1, err)
 		}
 		last = st
@@ -318,6 +319,13 @@ func poll(ctx context.Context, each []*api.Client, cluster, unfinished bool) (ap
 		return last, "the cluster is not initialized yet"
 	}
 	return last, fmt.Sprintf("%d of the nodes have not joined the cluster", blank)
+}
+
+// isStandby reports whether all members run as part of a standby cluster or an import, which has no master.
+func isStandby(st api.Status) bool {
+	return st.HasSource() && !slices.ContainsFunc(st.Members, func(m api.MemberStatus) bool {
+		return m.State != api.StateFollower && m.State != api.StateWitness
+	})
 }
 
 // initCluster creates the cluster and the demo's MySQL account. It stores the password in a file

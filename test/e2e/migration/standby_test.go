@@ -117,7 +117,7 @@ func TestStandbyClusterTakesOver(t *testing.T) {
 		t.Fatal(err)
 	}
 	rows(second, 2)
-	if err := freshRead(second); err == nil || !strings.Contains(err.Error(), "replicates asynchronously") {
+	if err := freshRead(second); err == nil || !strings.Contains(err.Error(), "another server acknowledges") {
 		t.Errorf("a fresh read on the standby returned %v, want a refusal", err)
 	}
 	awaitSourceComparison(t, ctx, second, "")
@@ -196,6 +196,9 @@ func requireSuperseded(t *testing.T, ctx context.Context, c *drill.Cluster) {
 		return err == nil && st.ReadOnly
 	})
 	fixture.NoError(t, c.WaitHealthy(ctx))
+	if out := fixture.MustRun(t, ctx, c, "status"); !strings.Contains(out, "another server has taken over") {
+		t.Errorf("the status of the former primary does not name the takeover:\n%s", out)
+	}
 	if out, err := c.Run(ctx, "read-only", "off"); err == nil || !strings.Contains(err.Error(), "has taken over") {
 		t.Fatalf("the former primary resumes writes: %v\n%s", err, out)
 	}
