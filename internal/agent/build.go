@@ -333,6 +333,7 @@ func (a *Agent) buildProxy() (*gates, error) {
 	po.Outage = a.describeOutage
 	po.Promoting = a.leaderIsPromoting
 	po.Credentials = a.frontend.serveCredentials()
+	po.Source = importSource{a}
 	po.Lockouts = a.lockouts
 	po.Writable, po.WritesLocally = func() bool { return g.term() != paxos.Ballot{} }, a.db.WritesLocally
 	po.PublishGTIDsEagerly = a.db.Batches.Ledger().AddWaiter

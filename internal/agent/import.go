@@ -1,6 +1,8 @@
 package agent
 
 import (
+	"context"
+	"crypto/tls"
 	"strings"
 	"time"
 
@@ -11,6 +13,7 @@ import (
 	"github.com/phxsql/phxsql/internal/cluster/peers"
 	"github.com/phxsql/phxsql/internal/consensus/host"
 	"github.com/phxsql/phxsql/internal/migration/replicator"
+	"github.com/phxsql/phxsql/internal/mysql/credential"
 	"github.com/phxsql/phxsql/internal/proxy"
 	"github.com/phxsql/phxsql/paxos"
 )
@@ -108,6 +111,17 @@ func (a *Agent) routeToSource() proxy.Route {
 		return proxy.None("this cluster is a fork, and its clients must not write to the source of its original; run 'phxsql import abort'")
 	}
 	return proxy.ToSource(strings.Join(st.Addrs(), ","))
+}
+
+// importSource implements proxy.Source with the replicator, which is built after the proxy.
+type importSource struct{ a *Agent }
+
+func (s importSource) TLS(secure bool) (*tls.Config, error) {
+	return s.a.replicator.Clients().TLS(secure)
+}
+
+func (s importSource) Admit(ctx context.Context, login credential.RelayedLogin) error {
+	return s.a.replicator.Clients().Admit(ctx, login)
 }
 
 // hasSource reports whether the cluster replicates from a source server.

@@ -196,7 +196,7 @@ func (s *session) adopt(conn net.Conn, down *connReader, w resolvedRoute) error 
 	h.Key = nil
 	h.Passwords = nil
 	h.OverTCP = false
-	s.tap = nil
+	s.source = nil
 	h.NativeHash = opt.NativeHash
 	if s.port.rw && opt.Passwords != nil {
 		h.OwnKey = s.port.proxy.ownKey
@@ -208,7 +208,7 @@ func (s *session) adopt(conn net.Conn, down *connReader, w resolvedRoute) error 
 		h.OverTCP = conn.LocalAddr().Network() == "tcp"
 	case RouteExternal:
 		h.Phase = protocol.PhaseOpaque
-		s.tap = newTap(s.port.proxy)
+		s.source = newSourceRelay(s.port.proxy)
 	}
 	h.RequireTLS = s.port.proxy.requireTLS.Load()
 	socket.Pair(s.socket, conn)

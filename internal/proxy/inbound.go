@@ -183,16 +183,13 @@ func (in *inbound) next(b []byte) (rest []byte, ok bool) {
 	phase := s.handshake.Phase
 	server := s.server
 	local := s.target.Kind == RouteLocal
-	if s.ending == nil && s.target.Kind == RouteExternal {
-		if refusal, err := s.handshake.CheckRelayed(b); err != nil {
-			s.mu.Unlock()
-			in.failLogin(errors.Join(err, s.write(refusal.ToClient)))
-			return nil, false
-		}
+	if s.ending == nil && s.source != nil {
+		s.mu.Unlock()
+		return in.nextForSource(b)
 	}
 	if ended := s.ending != nil; ended || phase == protocol.PhaseOpaque {
 		if !ended {
-			s.sampleOpaque(b)
+			s.sampleOpaque()
 		}
 		s.mu.Unlock()
 		if ended {

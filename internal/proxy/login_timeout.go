@@ -25,7 +25,11 @@ func (s *session) limitLogin() (stop func()) {
 func (s *session) requirePhase(phase protocol.Phase) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.handshake.Connecting() && s.handshake.Phase < phase {
+	h := &s.handshake
+	if s.source != nil {
+		h = &s.source.handshake
+	}
+	if h.Connecting() && h.Phase < phase {
 		s.stop(ending{kind: endRefused, failure: failure(wire.CodeBadHandshake, stateLost, loginTimedOut)})
 	}
 }

@@ -31,6 +31,8 @@ type Options struct {
 	Key protocol.KeySource
 	// TLS terminates the TLS of clients. It is required.
 	TLS Security
+	// Source decides how clients are relayed on a RouteExternal.
+	Source Source
 	// NeedsTLS reports whether the local server requires TLS for accounts with this user name. If
 	// NeedsTLS is nil, the proxy assumes that every account requires TLS.
 	NeedsTLS func(ctx context.Context, user string) bool

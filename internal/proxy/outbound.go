@@ -14,7 +14,6 @@ import (
 func (s *session) greet(b []byte) sequel {
 	s.mu.Lock()
 	down := s.serverReader // keep a copy: once the client has the greeting, it can start TLS, which replaces s.serverReader
-	external := s.target.Kind == RouteExternal
 	s.mu.Unlock()
 	defer down.release()
 	var greeting []byte
@@ -34,7 +33,7 @@ func (s *session) greet(b []byte) sequel {
 			return endSession
 		}
 	}
-	if _, ok := wire.ParseGreeting(greeting[wire.HeaderSize:]); !ok || external {
+	if _, ok := wire.ParseGreeting(greeting[wire.HeaderSize:]); !ok {
 		return relayServer
 	}
 	// Do not read from the server until the client's login packet has been sent to the server,

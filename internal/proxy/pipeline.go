@@ -128,7 +128,7 @@ var stagesOf = [...][]stage{
 
 // filters see the server's bytes after the protocol's state machines.
 var filters = []filter{
-	(*session).tapResponse,
+	(*session).relayResponse,
 	(*session).withholdIntercepted,
 	(*session).divertResponse,
 	(*session).showPackets,

@@ -10,7 +10,7 @@ const (
 	RouteNone     RouteKind = iota // no target at present
 	RouteLocal                     // to the local server
 	RouteRemote                    // to the same port of another member
-	RouteExternal                  // to a server outside the cluster; the proxy relays the traffic unchanged
+	RouteExternal                  // to a server outside the cluster; see Source
 )
 
 // Route is the target of a port's new sessions.
@@ -26,9 +26,9 @@ func Local() Route { return Route{Kind: RouteLocal} }
 // Remote returns the route to another member's port. For the read-write port, that member is the master.
 func Remote(addr string) Route { return Route{Kind: RouteRemote, Addr: addr} }
 
-// ToSource returns the route for use while the cluster replicates from an external server. Traffic
-// is relayed unchanged: TLS passes through to that server, and sessions do not migrate. If addr is a
-// comma-separated list, the first address that responds is used.
+// ToSource returns the route for use while the cluster replicates from an external server. It needs
+// Options.Source, and its sessions do not migrate. If addr is a comma-separated list, the first address
+// that responds is used.
 func ToSource(addr string) Route { return Route{Kind: RouteExternal, Addr: addr} }
 
 // isRemote reports whether the target is another member or an external server.

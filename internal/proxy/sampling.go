@@ -79,11 +79,8 @@ func (c *commandSample) end(s *session, outcome commandEnd) {
 }
 
 // sampleOpaque is called for a client's bytes that the proxy relays without parsing. The caller holds mu.
-func (s *session) sampleOpaque(b []byte) {
-	switch {
-	case s.tap != nil:
-		s.confineLocked(func() { s.tap.fromClient(b) })
-	case !s.isForwarded():
+func (s *session) sampleOpaque() {
+	if !s.isForwarded() {
 		s.port.proxy.sampler.skip(skipOpaque)
 	}
 }

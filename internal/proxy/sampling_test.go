@@ -16,7 +16,9 @@ import (
 	"github.com/go-sql-driver/mysql"
 
 	"github.com/phxsql/phxsql/internal/harness/testenv"
+	"github.com/phxsql/phxsql/internal/mysql/endpoint"
 	"github.com/phxsql/phxsql/internal/mysql/wire"
+	"github.com/phxsql/phxsql/internal/proxy/protocol"
 	"github.com/phxsql/phxsql/internal/proxy/state"
 	"github.com/phxsql/phxsql/internal/proxy/statement"
 )
@@ -90,9 +92,8 @@ func TestSamplesOfEachRoute(t *testing.T) {
 	master, _ := masterNode(t, func(o *Options) { s.withTracking(t, o) })
 	opt := testOptions(s.socket)
 	s.withTracking(t, &opt)
-	member, importing := startNode(t, opt), startNode(t, opt)
+	member, importing := startNode(t, opt), importingNode(t, opt, endpoint.Endpoint{Addrs: []string{master.rw}})
 	member.SetRoute(Remote(master.rw))
-	importing.SetRoute(ToSource(master.rw))
 	testenv.Eventually(t, "the catalogs are loaded", func() bool {
 		_, first := master.opt.Programs.Effects(nil)
 		_, second := opt.Programs.Effects(nil)
@@ -122,7 +123,7 @@ func TestSamplesOfEachRoute(t *testing.T) {
 		importing.TakeSamples(time.Hour)
 		session.exec("SELECT 1")
 		session.exec("SELECT 2")
-		if got := session.only(); got.Digest != "" || got.Skipped[skipOpaque] != 2 {
+		if got := session.only(); got.Count != 2 || len(got.Samples) == 0 {
 			t.Errorf("got %+v", got)
 		}
 	})
@@ -293,8 +294,8 @@ func TestSamplesAreBounded(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const statements = 1000
 		p := &Proxy{opt: Options{Programs: noPrograms{}}}
-		tap := newTap(p)
-		tap.state.LoggedIn(&tap.handshake, state.TrackerSettings{})
+		tap := &tap{proxy: p}
+		tap.loggedIn(&protocol.Handshake{})
 		p.TakeSamples(time.Minute)
 		covered := map[string]bool{}
 		for range 8 {

@@ -64,7 +64,7 @@ type session struct {
 	certificate *x509.Certificate // the client's certificate, if the proxy terminates its TLS
 	ids         sessionIDs
 	kill        killRecord
-	tap         *tap // nil unless the target is an external server
+	source      *sourceRelay // nil unless the target is an external server
 	origin
 
 	handshake    protocol.Handshake

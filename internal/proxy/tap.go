@@ -20,61 +20,47 @@ type tap struct {
 	blind string
 	spoke bool
 
-	packets      protocol.Assembler
-	handshake    protocol.Handshake
+	user         string
+	caps         uint32
 	conversation protocol.Conversation
 	state        state.Session
 	command      state.Command
 	execution    *state.Execution // nil unless the current command is sampled
 }
 
-func newTap(p *Proxy) *tap {
-	return &tap{proxy: p, handshake: protocol.Handshake{Config: protocol.Config{PassCompression: true}}}
-}
-
-// tapResponse is the filter that shows an external server's bytes to the tap.
-func (s *session) tapResponse(part []byte, _ bool) []byte {
-	if s.tap != nil && !s.confineLocked(func() { s.tap.fromServer(part) }) {
-		return nil
+// loggedIn begins to follow the session after a login or a COM_CHANGE_USER.
+func (t *tap) loggedIn(h *protocol.Handshake) {
+	if h.Phase == protocol.PhaseOpaque {
+		t.giveUp(skipUnparsed)
 	}
-	return part
+	if t.blind == "" {
+		*t = tap{proxy: t.proxy, user: h.Login.User, caps: h.Caps, conversation: protocol.NewConversation(h.Caps, h.Status, false)}
+		t.state.LoggedIn(h, state.TrackerSettings{})
+	}
 }
 
 // giveUp stops parsing the session, and frees its state.
 func (t *tap) giveUp(reason string) { *t = tap{proxy: t.proxy, blind: reason} }
 
-// fromClient reads bytes before the server gets them.
-func (t *tap) fromClient(b []byte) {
-	for t.blind == "" && len(b) > 0 {
-		var packet []byte
-		if packet, b = t.packets.Next(b); packet != nil {
-			t.clientPacket(packet)
-		}
-		if t.handshake.Phase < protocol.PhaseCommand && t.packets.Expected() > protocol.MaxLoginPacket {
-			t.giveUp(skipUnparsed)
-		}
+// fromClient reads a packet before the server gets it. It returns true if the packet is known to continue a
+// command, such as the data of LOAD DATA LOCAL.
+func (t *tap) fromClient(packet []byte) (continues bool) {
+	switch payload := packet[wire.HeaderSize:]; {
+	case t.blind != "":
+	case t.caps == 0: // the client has not waited for the end of its login
+		t.giveUp(skipUnparsed)
+	case t.conversation.Continue(packet):
+		continues = !t.conversation.Streaming() // a stream can end before the server reads the packet
+	case !t.conversation.Idle(), len(payload) == 0, payload[0] == wire.ComClone: // the client does not wait for responses, for example
+		t.giveUp(skipUnparsed)
+	case payload[0] != wire.ComChangeUser:
+		t.conversation.Begin(packet, t.describe(payload), nil)
 	}
 	if t.blind != "" && !t.spoke {
 		t.proxy.sampler.skip(t.blind)
 	}
 	t.spoke = true
-}
-
-func (t *tap) clientPacket(packet []byte) {
-	h, payload := &t.handshake, packet[wire.HeaderSize:]
-	switch {
-	case h.Phase < protocol.PhaseCommand:
-		if step, err := h.FromClient(bytes.Clone(packet)); err != nil || step.StartTLS {
-			t.giveUp(skipOpaque)
-		}
-	case t.conversation.Continue(packet):
-	case !t.conversation.Idle(), len(payload) == 0, payload[0] == wire.ComClone: // the client does not wait for responses, for example
-		t.giveUp(skipUnparsed)
-	case payload[0] == wire.ComChangeUser:
-		h.ChangeUser(bytes.Clone(payload))
-	default:
-		t.conversation.Begin(packet, t.describe(payload), nil)
-	}
+	return continues
 }
 
 // describe returns the observer for a command's response, or nil if the response does not matter.
@@ -94,7 +80,7 @@ func (t *tap) describe(payload []byte) protocol.Observer {
 // keepsState reports whether a command is one query or DML statement. These change nothing that a sample needs.
 func (t *tap) keepsState(payload []byte) bool {
 	const head = 256
-	at, ok := protocol.ArgumentOffset(payload, t.handshake.Caps)
+	at, ok := protocol.ArgumentOffset(payload, t.caps)
 	if !ok || payload[0] != wire.ComQuery || bytes.IndexByte(payload[at:], ';') >= 0 {
 		return false
 	}
@@ -108,11 +94,7 @@ var tapBuffers = sync.Pool{New: func() any { return new([]byte) }}
 // fromServer reads bytes before the client gets them.
 func (t *tap) fromServer(b []byte) {
 	t.spoke = false
-	if t.blind != "" {
-		return
-	}
-	if t.handshake.Phase < protocol.PhaseCommand {
-		t.login(bytes.Clone(b))
+	if t.blind != "" || t.caps == 0 {
 		return
 	}
 	buffer := tapBuffers.Get().(*[]byte)
@@ -122,19 +104,7 @@ func (t *tap) fromServer(b []byte) {
 	case err != nil:
 		t.giveUp(skipUnparsed)
 	case done && t.execution != nil:
-		t.proxy.sample(t.execution, t.handshake.Login.User, t.conversation.Failed())
+		t.proxy.sample(t.execution, t.user, t.conversation.Failed())
 		t.execution = nil
-	}
-}
-
-func (t *tap) login(b []byte) {
-	h := &t.handshake
-	switch step, _ := h.FromServer(b); {
-	case h.Phase == protocol.PhaseOpaque:
-		t.giveUp(skipOpaque)
-	case step.LoggedIn:
-		t.conversation = protocol.NewConversation(h.Caps, h.Status, false)
-		t.state = state.Session{}
-		t.state.LoggedIn(h, state.TrackerSettings{})
 	}
 }

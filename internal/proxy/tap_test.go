@@ -8,7 +8,6 @@ import (
 
 	"github.com/phxsql/phxsql/internal/mysql/wire"
 	"github.com/phxsql/phxsql/internal/proxy/protocol"
-	"github.com/phxsql/phxsql/internal/proxy/state"
 )
 
 // FuzzTap checks that a tap neither panics nor changes the bytes, whatever a client and a source server exchange.
@@ -25,10 +24,8 @@ func FuzzTap(f *testing.F) {
 		p := &Proxy{opt: Options{Programs: noPrograms{}}}
 		p.TakeSamples(time.Hour)
 		defer p.TakeSamples(0)
-		tap := newTap(p)
-		tap.handshake.Phase, tap.handshake.Caps = protocol.PhaseCommand, testCaps|wire.CapDeprecateEOF|wire.CapMultiStatements
-		tap.conversation = protocol.NewConversation(tap.handshake.Caps, 0, false)
-		tap.state.LoggedIn(&tap.handshake, state.TrackerSettings{})
+		tap := &tap{proxy: p}
+		tap.loggedIn(&protocol.Handshake{Phase: protocol.PhaseCommand, Caps: testCaps | wire.CapDeprecateEOF | wire.CapMultiStatements})
 		for i, b := range [][]byte{wire.AppendPacket(nil, 0, first), firstResponse, wire.AppendPacket(nil, 0, second), secondResponse} {
 			relayed := bytes.Clone(b)
 			if i%2 == 0 {

@@ -183,18 +183,6 @@ func TestPlaintextClientIsRefusedWhenTLSIsRequired(t *testing.T) {
 	}
 }
 
-func TestTLSIsRequiredForSessionsOfSourceServer(t *testing.T) {
-	source, importing, _ := tlsNodes(t)
-	importing.SetRoute(ToSource(source.rw))
-	selectOne(t, importing.rw, "sha2", nil)
-	importing.SetRequireTLS(true)
-	selectOne(t, importing.rw, "sha2", withTLS)
-	err := openDB(t, importing.rw, "sha2", nil).Ping()
-	if refusal, ok := errors.AsType[*mysql.MySQLError](err); !ok || refusal.Number != wire.CodeSecureTransportRequired {
-		t.Errorf("without TLS: %v", err)
-	}
-}
-
 // Some clients never send their password without TLS, so they cannot complete full authentication.
 // These clients can still log in while the server's password cache is empty, provided that the
 // proxy has cached the password from another client's login.

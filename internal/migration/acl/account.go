@@ -148,3 +148,24 @@ func (a *Account) grantsAt(level Level) []Grant {
 func (a *Account) without(other *Account) []Grant {
 	return slices.DeleteFunc(slices.Clone(a.Grants), other.has)
 }
+
+// Equivalent reports whether the named accounts all exist, and differ in nothing but their hosts and
+// attributes.
+func Equivalent(accounts []Account, names []Name) bool {
+	var first *Account
+	for _, name := range names {
+		i := slices.IndexFunc(accounts, func(a Account) bool { return a.Name == name })
+		if i < 0 {
+			return false
+		}
+		if first = cmp.Or(first, &accounts[i]); !first.isEquivalent(&accounts[i]) {
+			return false
+		}
+	}
+	return true
+}
+
+func (a *Account) isEquivalent(b *Account) bool {
+	return a.User == b.User && a.Credentials == b.Credentials && a.Locked == b.Locked && a.Expired == b.Expired &&
+		slices.Equal(a.Options, b.Options) && slices.Equal(a.Grants, b.Grants)
+}

@@ -181,7 +181,7 @@ func Forwarded(source []Account, members []string) []Finding {
 		What: "accounts that are restricted to client addresses; " +
 			"until the cut-over, the source sees a member's address for clients of the cluster's read-write port",
 		Do: "before such clients use the cluster's port, create the account on the source for the members' addresses too, " +
-			"with the same password and privileges",
+			"with the same password hash, options and privileges",
 	}
 	if len(members) == 0 {
 		members = []string{"unknown"}

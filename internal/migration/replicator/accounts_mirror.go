@@ -91,6 +91,9 @@ func notice(name, what string, objects []string, do string) api.Problem {
 	return api.Problem{Name: name, Reason: what + ": " + display.List(objects, maxNamed), Hint: do}
 }
 
+// isClusterQuery returns 1 if a server is a member of a cluster.
+const isClusterQuery = "SELECT COUNT(*) > 0 FROM mysql.user WHERE user = '" + sqladmin.AgentUser + "'"
+
 // mirrorSessions holds the source and local sessions of one reconciliation.
 type mirrorSessions struct {
 	source, local *sql.Conn
@@ -125,7 +128,7 @@ func (m *mirror) withSessions(ctx context.Context, creds login, src *source, do 
 	if err != nil {
 		return err
 	}
-	err = s.source.QueryRowContext(ctx, "SELECT COUNT(*) > 0 FROM mysql.user WHERE user = '"+sqladmin.AgentUser+"'").Scan(&s.cluster)
+	err = s.source.QueryRowContext(ctx, isClusterQuery).Scan(&s.cluster)
 	if err != nil && !denied(err) {
 		return fmt.Errorf("read the source server's accounts: %w", err)
 	}

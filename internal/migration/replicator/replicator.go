@@ -100,6 +100,7 @@ type Replicator struct {
 	mirror     mirror
 	cutover    cutover
 	reporter   reporter
+	clients    Clients
 }
 
 // New returns a Replicator, and registers its RPC handlers.
@@ -107,6 +108,7 @@ func New(o Options) *Replicator {
 	n := &node{o}
 	f := &Replicator{node: n}
 	f.account.o = &n.o
+	f.clients.source = f.currentLogin
 	f.reporter.node, f.reporter.account.o = n, &n.o
 	f.applier = applier{node: n, writer: writer{to: o.Log}}
 	f.mirror = mirror{node: n, account: &f.account, applier: &f.applier}
@@ -132,6 +134,7 @@ func ImportState(j *journal.Journal) decide.ImportState {
 
 // Run replicates until ctx is canceled.
 func (f *Replicator) Run(ctx context.Context) {
+	defer f.clients.close()
 	var watching sync.WaitGroup
 	defer watching.Wait()
 	watching.Go(func() { f.applier.watchFailures(ctx) })

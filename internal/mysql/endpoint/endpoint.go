@@ -9,6 +9,7 @@ import (
 	"errors"
 	"fmt"
 	"net"
+	"slices"
 	"strings"
 	"time"
 
@@ -41,6 +42,11 @@ type Endpoint struct {
 	CA string
 	// Pins identifies the server in the mode TLSPinned. It is the encoded result of Probe.
 	Pins string
+}
+
+// Equal reports whether two endpoints have the same fields.
+func (e Endpoint) Equal(o Endpoint) bool {
+	return slices.Equal(e.Addrs, o.Addrs) && e.User == o.User && e.Password == o.Password && e.TLS == o.TLS && e.CA == o.CA && e.Pins == o.Pins
 }
 
 var errNoAddress = errors.New("connect to the server: no address is known")

@@ -6,9 +6,13 @@ import (
 	"crypto/tls"
 	"errors"
 	"fmt"
+	"io"
+	"strings"
 	"sync"
+	"time"
 
 	"github.com/phxsql/phxsql/internal/mysql/client"
+	"github.com/phxsql/phxsql/internal/mysql/wire"
 	"github.com/phxsql/phxsql/internal/platform/pki"
 )
 
@@ -56,4 +60,48 @@ func probe(ctx context.Context, addr string) (pin pki.Pin, err error) {
 		return pin, fmt.Errorf("connect to %s: %w", addr, err)
 	}
 	return pin, nil
+}
+
+// PortRequiresTLS reports whether a cluster's client port refuses clients without TLS. The port
+// checks that before it parses a login, so an empty login suffices.
+func (e Endpoint) PortRequiresTLS(ctx context.Context) (bool, error) {
+	nc, err := e.connect(ctx)
+	if err != nil {
+		return false, err
+	}
+	defer nc.Close() //nolint:errcheck // the handshake is never completed
+	defer context.AfterFunc(ctx, func() { _ = nc.Close() })()
+	_ = nc.SetDeadline(time.Now().Add(Timeout))
+	_, err = readPacket(nc)
+	if err == nil {
+		_, err = nc.Write(wire.AppendPacket(nil, 1, make([]byte, wire.TLSRequestSize)))
+	}
+	if err == nil {
+		_, err = readPacket(nc)
+	}
+	switch refusal, ok := errors.AsType[*wire.Error](err); {
+	case ok && refusal.Code == wire.CodeSecureTransportRequired:
+		return true, nil
+	case ok && strings.HasSuffix(refusal.Message, "Bad handshake"):
+		return false, nil
+	}
+	return false, fmt.Errorf("ask %s whether it requires TLS: %w", nc.RemoteAddr(), cmp.Or(err, errors.New("unexpected response")))
+}
+
+// readPacket returns the payload of a packet of the connection phase, or the error in it.
+func readPacket(r io.Reader) ([]byte, error) {
+	head := make([]byte, wire.HeaderSize)
+	if _, err := io.ReadFull(r, head); err != nil {
+		return nil, err
+	}
+	payload := make([]byte, min(wire.PayloadLen(head), 1<<16))
+	if _, err := io.ReadFull(r, payload); err != nil {
+		return nil, err
+	}
+	if len(payload) > 0 && payload[0] == wire.MarkERR {
+		if e, ok := wire.ParseError(payload); ok {
+			return nil, e
+		}
+	}
+	return payload, nil
 }

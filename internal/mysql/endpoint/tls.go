@@ -64,6 +64,16 @@ func (e Endpoint) tlsConfig() (conf *tls.Config, err error) {
 	return conf, nil
 }
 
+// RelayTLS returns the TLS configuration for a session that is relayed to the server, or nil for plain
+// text. If TLS is off for the endpoint, a client that uses TLS itself still gets an encrypted connection.
+func (e Endpoint) RelayTLS(clientUsesTLS bool) (*tls.Config, error) {
+	conf, err := e.tlsConfig()
+	if conf == nil && err == nil && clientUsesTLS {
+		return unverified(), nil
+	}
+	return conf, err
+}
+
 // unverified returns a configuration that accepts any certificate. It allows TLS 1.0, because MySQL
 // 5.7 may support only TLS 1.1 or older.
 func unverified() *tls.Config {

@@ -1,6 +1,9 @@
 package wire
 
-import "encoding/binary"
+import (
+	"bytes"
+	"encoding/binary"
+)
 
 // Greeting is the server's first packet, a HandshakeV10:
 //
@@ -42,6 +45,15 @@ func ParseGreeting(p []byte) (Greeting, bool) {
 	g.Nonce = TrimNUL(append(nonce, tail...))
 	g.Plugin = string(c.CString())
 	return g, !c.Bad
+}
+
+// ClearCapabilities clears capability flags in the payload of a greeting that ParseGreeting accepts.
+func ClearCapabilities(greeting []byte, flags uint32) {
+	le := binary.LittleEndian
+	low := greeting[bytes.IndexByte(greeting, 0)+1+4+noncePart+1:]
+	high := low[2+3:]
+	le.PutUint16(low, le.Uint16(low)&^uint16(flags))
+	le.PutUint16(high, le.Uint16(high)&^uint16(flags>>16))
 }
 
 // Append appends the greeting's payload to b. The nonce must have NonceSize bytes.

@@ -51,6 +51,8 @@ type Config struct {
 	// PassCompression leaves compression to the server. The proxy then cannot parse a compressed
 	// session; see PhaseOpaque.
 	PassCompression bool
+	// NoCompression removes the capabilities for compression from the greeting.
+	NoCompression bool
 	// Track makes the proxy request CLIENT_SESSION_TRACK from the server, even if the client has
 	// not requested that capability.
 	Track bool
@@ -75,9 +77,8 @@ type Handshake struct {
 	serverTLS     bool // the proxy's connection to the server also uses TLS
 	auth          authentication
 	in            Assembler
-	head          []byte // the client's first bytes; see CheckRelayed
-	seq           byte   // sequence number of the last packet, as the client sees it
-	clientWaiting bool   // the last packet came from the client
+	seq           byte // sequence number of the last packet, as the client sees it
+	clientWaiting bool // the last packet came from the client
 }
 
 // Step is the result of one packet in a handshake.
@@ -117,6 +118,10 @@ func (h *Handshake) serverPacket(payload []byte, step *Step) []byte {
 	if h.Phase == PhaseGreeting {
 		h.Phase = PhaseOpaque // stop parsing, unless the packet turns out below to be a valid greeting
 		if g, ok := wire.ParseGreeting(payload); ok {
+			if h.NoCompression {
+				wire.ClearCapabilities(payload, capsCompress)
+				g.Capabilities &^= capsCompress
+			}
 			h.Greeting = g
 			h.Phase = PhaseLogin
 			a.nonce = g.Nonce
@@ -218,21 +223,6 @@ func (h *Handshake) refuseWithoutTLS() (Step, error) {
 		"connections without TLS are not allowed (proxy.require_tls); connect with --ssl-mode=REQUIRED")
 }
 
-// CheckRelayed enforces RequireTLS for a session that is in PhaseOpaque from its beginning. It must
-// see the client's bytes before the server does. Its results are as for FromClient.
-func (h *Handshake) CheckRelayed(b []byte) (Step, error) {
-	const size = wire.HeaderSize + 2 // includes the capability flag for TLS
-	if !h.RequireTLS || len(h.head) == size {
-		return Step{}, nil
-	}
-	h.head = append(h.head, b[:min(len(b), size-len(h.head))]...)
-	if len(h.head) < size || uint32(binary.LittleEndian.Uint16(h.head[wire.HeaderSize:]))&wire.CapSSL != 0 {
-		return Step{}, nil
-	}
-	h.seq = h.head[3]
-	return h.refuseWithoutTLS()
-}
-
 // adjust edits the capability flags in a client's handshake response or SSL request before the
 // packet goes to the server. It sets the flags for TLS, compression and session tracking as the
 // proxy needs them.
@@ -265,6 +255,13 @@ func (h *Handshake) TLSStarted(toServer bool) {
 	if !toServer {
 		h.auth.shift = 1
 	}
+}
+
+// ServerTLSStarted records that TLS has started with the server, before the login of a client without
+// TLS. The server then expects a cleartext password, which the proxy decrypts with the given key.
+func (h *Handshake) ServerTLSStarted(key KeySource) {
+	h.serverTLS, h.Key = true, key
+	h.auth.shift-- // the client has not sent the SSL request
 }
 
 // ChangeUser begins the authentication for a COM_CHANGE_USER. It may modify the payload.

@@ -17,8 +17,8 @@ import (
 // caching_sha2_password regards the server's Unix socket as secure, and so expects a cleartext
 // password in a full authentication. A client without TLS instead encrypts the password with the
 // server's public key. The proxy therefore supplies that key, decrypts the password, and hides the
-// additional packets from the server. The plugin sha256_password trusts only TLS, so the proxy adds
-// no packets to its exchange, and hides none.
+// additional packets from the server. The plugin sha256_password trusts only TLS, so the proxy does
+// that for it only if the server's connection has TLS and the client's does not.
 type authentication struct {
 	change   bool // the exchange was started by COM_CHANGE_USER
 	plugin   string
@@ -128,11 +128,11 @@ func (h *Handshake) authenticate(packet []byte) (Step, error) {
 		a.response = bytes.Clone(payload)
 		h.requestPassword(payload)
 	case !a.expectsPassword():
-	case h.Key == nil || a.plugin == wire.SHA256Password:
+	case h.Key == nil || (a.plugin == wire.SHA256Password && (h.Secure || !h.serverTLS)):
 		return h.relayPassword(packet), nil
 	case h.Secure:
 		return h.sendClientPassword(bytes.Clone(wire.TrimNUL(payload)))
-	case bytes.Equal(payload, []byte{wire.RequestPublicKey}):
+	case bytes.Equal(payload, []byte{a.keyRequest()}):
 		a.shift += 2
 		return h.sendKey()
 	case len(payload) >= minCiphertext:
@@ -141,6 +141,14 @@ func (h *Handshake) authenticate(packet []byte) (Step, error) {
 		return h.sendClientPassword(bytes.Clone(wire.TrimNUL(payload)))
 	}
 	return h.forward(packet), nil
+}
+
+// keyRequest returns the byte with which a client requests the server's public key.
+func (a *authentication) keyRequest() byte {
+	if a.plugin == wire.SHA256Password {
+		return 1
+	}
+	return wire.RequestPublicKey
 }
 
 func (h *Handshake) sendKey() (Step, error) {

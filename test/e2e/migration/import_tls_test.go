@@ -57,21 +57,23 @@ func (m importFixture) stopsWith(text string) {
 	})
 }
 
-// An import neither falls back to plain text nor accepts another certificate, and neither does the
-// rollback that follows it.
+// An import neither falls back to plain text nor accepts another certificate, and neither do the
+// sessions that it relays, or the rollback that follows it.
 func TestImportNoticesAnotherCertificate(t *testing.T) {
 	testenv.OnlyFull(t)
 	fixture.Parallel(t)
 	source := newSource(t, mysqltest.Template{}, "--secure-file-priv="+t.TempDir())
 	source.exec("CREATE DATABASE shop", importedTable, "INSERT INTO shop.t VALUES (1, 'a')")
-	m := startImport(t, fixture.Start(t, drill.Options{Nodes: 1, Extra: fixture.LongLease}), source)
+	m := startImport(t, fixture.Start(t, drill.Options{Nodes: 1, Extra: fixture.LongLease + withBalancer}), source)
 	from, first := "mover@"+source.Addr, source.caFingerprint()
 	if out := m.run("import", "status"); !strings.Contains(out, first) {
 		t.Errorf("the status lacks the fingerprint %s:\n%s", first, out)
 	}
+	m.checkRelayedLogins()
 
 	source.exec("SET GLOBAL ssl_cert = 'missing.pem', GLOBAL ssl_key = 'missing.pem'", "ALTER INSTANCE RELOAD TLS NO ROLLBACK ON ERROR")
 	m.stopsWith("import trust --tls false")
+	m.logsIn("anywhere", "10.1.2.3", "false", "does not offer TLS")
 	m.refused("add --tls false", "import", "--source", from, "--check")
 
 	for _, name := range []string{"ca.pem", "server-cert.pem", "server-key.pem"} { // the server generates new ones
@@ -82,6 +84,7 @@ func TestImportNoticesAnotherCertificate(t *testing.T) {
 	second := source.caFingerprint()
 	m.stopsWith("certificate has changed: it presents the CA with the SHA-256 fingerprint " + second)
 	m.has(allRows, "1a")
+	m.logsIn("anywhere", "10.1.2.3", "skip-verify", "certificate has changed")
 	m.refused("not "+first, "import", "trust", first)
 	m.refused("certificate", "import", "trust", "--tls", "true")
 	m.run("import", "trust", second)
