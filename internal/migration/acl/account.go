@@ -54,7 +54,10 @@ type Credentials struct {
 type Account struct {
 	Name
 	Credentials
+	// Expired is also set if the password is older than its lifetime.
 	Locked, Expired bool
+	// Expires is true if the password has a limited lifetime.
+	Expires bool `json:",omitempty"`
 	// Options are clauses of ALTER USER, such as REQUIRE SSL and PASSWORD HISTORY 3. Every account
 	// has the same kinds of clauses in the same order, so two accounts can be compared element by
 	// element.

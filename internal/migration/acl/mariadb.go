@@ -187,7 +187,11 @@ func ReadMariaDB(ctx context.Context, q Queryer) ([]Account, error) {
 			return nil, fmt.Errorf("read mysql.%s: %w", name, err)
 		}
 	}
-	return fromMariaDB(tables)
+	accounts, err := fromMariaDB(tables)
+	if err != nil {
+		return nil, err
+	}
+	return accounts, readLifetimes(ctx, q, mariaDBLifetimeQuery, accounts)
 }
 
 // fromMariaDB returns the accounts, given the rows of each grant table.

@@ -216,7 +216,7 @@ func Read(ctx context.Context, q Queryer) ([]Account, error) {
 		}
 	}
 	slices.SortFunc(all, func(a, b Account) int { return a.compare(b.Name) })
-	return all, nil
+	return all, readLifetimes(ctx, q, lifetimeQuery, all)
 }
 
 func readGrants(ctx context.Context, q Queryer) (map[Name][]Grant, error) {

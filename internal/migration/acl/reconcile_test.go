@@ -85,6 +85,7 @@ func reconcileInto(t *testing.T, cfg mysqld.Config) {
 			for name, test := range map[string]func(*fixture){
 				"random":       (*fixture).random,
 				"passwords":    (*fixture).passwords,
+				"expiry":       (*fixture).expiry,
 				"privileges":   (*fixture).privileges,
 				"own accounts": (*fixture).existingAccounts,
 			} {
@@ -321,6 +322,21 @@ func (p *fixture) passwords() {
 	p.expect(problem.PasswordNeeded, "late@% (mysql_native_password), web@local% (mysql_native_password)")
 	p.checkAccess(true, "early", "e2", "DO 1")
 	p.checkAccess(false, "late", "l1", "DO 1")
+}
+
+// MySQL does not mark a password that has outlived its lifetime, and the cluster's copy is younger.
+func (p *fixture) expiry() {
+	p.source.Exec(p.t, "SET timestamp = UNIX_TIMESTAMP() - 10 * 86400", "CREATE USER aged PASSWORD EXPIRE INTERVAL 9 DAY",
+		"CREATE USER valid PASSWORD EXPIRE INTERVAL 11 DAY", "CREATE USER usual", "SET timestamp = DEFAULT")
+	p.sync()
+	p.checkAccess(false, "aged", "", "DO 1")
+	p.checkAccess(true, "valid", "", "DO 1")
+	p.checkAccess(true, "usual", "", "DO 1")
+	p.source.Exec(p.t, "SET GLOBAL default_password_lifetime = 9", "ALTER USER aged PASSWORD EXPIRE NEVER")
+	defer p.source.Exec(p.t, "SET GLOBAL default_password_lifetime = 0")
+	p.sync()
+	p.checkAccess(true, "aged", "", "DO 1")
+	p.checkAccess(false, "usual", "", "DO 1")
 }
 
 func (p *fixture) privileges() {

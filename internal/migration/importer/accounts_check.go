@@ -29,6 +29,7 @@ func (c *checker) accounts(ctx context.Context) error {
 		job.Copied = imported.Accounts
 	}
 	c.primaryGrants(source)
+	c.passwordAges(source)
 	findings, err := acl.Examine(ctx, job)
 	if err != nil {
 		return err
@@ -40,6 +41,18 @@ func (c *checker) accounts(ctx context.Context) error {
 		c.accountFinding(f)
 	}
 	return errors.Join(c.lostPrivileges(ctx, source), c.events(ctx))
+}
+
+// passwordAges reports the passwords that would stay valid for longer than on the source.
+func (a *assessment) passwordAges(source []acl.Account) {
+	var names []string
+	for _, account := range source {
+		if account.Imports() && account.Expires && !account.Expired && !account.Locked {
+			names = append(names, account.String())
+		}
+	}
+	a.report.addFor(names, Finding{Name: "password_age", Severity: Blocker, What: "the lifetime of these accounts' passwords starts again in the cluster",
+		Do: a.worded("accept this; to expire one sooner, run ALTER USER ... PASSWORD EXPIRE after the cut-over")})
 }
 
 // lostPrivileges reports accounts with privileges that clients of a cluster cannot have.

@@ -33,10 +33,6 @@ var omissions = []struct {
 	{Finding{Name: "password_history", Severity: Warning, What: "the password history is not copied, so these accounts can reuse earlier passwords",
 		Do: "no action is needed, unless a policy forbids that"},
 		"SELECT DISTINCT CONCAT(user, '@', host) FROM mysql.password_history", false},
-	{Finding{Name: "password_age", Severity: Warning, What: "the lifetime of these accounts' passwords starts again in the cluster",
-		Do: "to expire one sooner, run ALTER USER ... PASSWORD EXPIRE after the cut-over"},
-		"SELECT CONCAT(user, '@', host) FROM mysql.user " +
-			"WHERE COALESCE(password_lifetime, @@GLOBAL.default_password_lifetime) > 0 AND account_locked = 'N'", false},
 }
 
 // omissions reports the features in use on the source server that the import does not copy, such as

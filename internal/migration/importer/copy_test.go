@@ -64,7 +64,7 @@ var expectedFindings = map[string]Severity{
 	"binlog_row_image": Blocker, "not_innodb": Blocker, "no_primary_key": Warning,
 	"removed_functions": Warning, "localhost": Warning, "fewer_privileges": Warning,
 	"options": Warning, "max_allowed_packet": Warning, "no_gtids": Note, "time_zone": Blocker, "changes_mysql_schema": Blocker,
-	"histograms": Warning, "tablespaces": Note, "password_history": Warning, "password_age": Warning,
+	"histograms": Warning, "tablespaces": Note, "password_history": Warning, "password_age": Blocker,
 }
 
 // runCheck checks the source server as an import does, and returns the findings by name.

@@ -160,6 +160,9 @@ func (m *mariaDBImport) importObjects(nativePasswords bool) {
 	}
 	mustExec(t, m.from.db, "SET GLOBAL max_statement_time = 600, GLOBAL sql_mode = CONCAT(@@GLOBAL.sql_mode, ',SIMULTANEOUS_ASSIGNMENT')")
 
+	mustExec(t, m.from.db, "CREATE USER aged IDENTIFIED BY 'x' PASSWORD EXPIRE INTERVAL 9 DAY",
+		"UPDATE mysql.global_priv SET priv = JSON_SET(priv, '$.password_last_changed', UNIX_TIMESTAMP() - 10 * 86400) WHERE user = 'aged'")
+
 	report := m.check()
 	for name, texts := range mariaDBFindings {
 		severity := importer.Blocker
@@ -212,6 +215,7 @@ func (m *mariaDBImport) importObjects(nativePasswords bool) {
 		"SELECT routine_comment FROM information_schema.routines WHERE routine_name = 'western'",
 		"SELECT event_name, status FROM information_schema.events WHERE event_schema = 'shop'")
 	m.checkAccounts(nativePasswords)
+	fixture.NoError(t, fixture.CheckValue(m.to, m.to.Nodes[0], "SELECT password_expired FROM mysql.user WHERE user = 'aged'", "Y"))
 	m.namesWrongValues()
 }
 
