@@ -8,11 +8,12 @@ import (
 
 // DumpedTable is like Table, for a CREATE TABLE statement of a dump that may also come from MySQL.
 // It changes a statement only if that shows syntax of MariaDB. It keeps the engine-defined options,
-// so that a request for encryption is not lost.
+// so that a request for encryption is not lost. It also keeps system versioning, which MySQL then
+// refuses.
 func DumpedTable(create string) (string, []Change) {
 	s := sqltext.Tokenize(create, sqltext.Mode{})
-	elements, options := tableParts(s)
-	if !slices.ContainsFunc(elements, isMariaDBOnly) && findVersioning(options) < 0 {
+	elements, _ := tableParts(s)
+	if !slices.ContainsFunc(elements, isMariaDBOnly) {
 		return create, nil
 	}
 	t := tableTranslator{keepOptions: true}

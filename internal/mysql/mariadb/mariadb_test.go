@@ -57,6 +57,15 @@ func TestTableOptionsAreTranslated(t *testing.T) {
 	}
 }
 
+// A dump has no check that could ask for acceptance, so MySQL must refuse the table.
+func TestDumpKeepsSystemVersioning(t *testing.T) {
+	for _, column := range []string{"`a` int", "`a` uuid"} {
+		if got, _ := DumpedTable("CREATE TABLE `t` (" + column + ") WITH SYSTEM VERSIONING"); !strings.HasSuffix(got, " WITH SYSTEM VERSIONING") {
+			t.Error(got)
+		}
+	}
+}
+
 func TestMariaDBCollationsMapToClosestMySQLCollation(t *testing.T) {
 	for _, name := range []string{"", "binary", "latin1_swedish_ci", "latin2_croatian_ci", "utf8mb4_general_ci", "utf8mb4_unicode_520_ci"} {
 		if got, same := ClosestCollation(name); got != name || !same {

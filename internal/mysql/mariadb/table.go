@@ -35,7 +35,7 @@ var (
 type tableTranslator struct {
 	sqltext.Editor
 	changes
-	keepOptions bool // leave the engine-defined table options unchanged
+	keepOptions bool // leave the engine-defined table options and system versioning unchanged
 }
 
 // Table translates the output of MariaDB's SHOW CREATE TABLE to MySQL. It leaves the ENGINE clause
@@ -183,7 +183,7 @@ func Encrypts(value sqltext.Token) bool {
 
 // versioning removes WITH SYSTEM VERSIONING and WITHOUT SYSTEM VERSIONING.
 func (t *tableTranslator) versioning(s sqltext.Tokens) {
-	if i := findVersioning(s); i >= 0 {
+	if i := findVersioning(s); i >= 0 && !t.keepOptions {
 		t.Remove(s[i : i+3])
 		t.add(Versioning, "")
 	}

@@ -29,7 +29,6 @@ const (
 	// The remaining rules apply only in a dump.
 	ruleCollation
 	ruleMariaDBTable
-	ruleVersioning
 	ruleDumpVariable
 	ruleSystemSchema
 	ruleReservedAccount
@@ -67,7 +66,6 @@ var messages = [numRules]string{
 	ruleTestGrants:           "there are no grants on the database test to delete",
 	ruleCollation:            "MariaDB collation replaced with the closest MySQL collation",
 	ruleMariaDBTable:         "MariaDB table definition translated",
-	ruleVersioning:           "system versioning removed; the table keeps no history",
 	ruleDumpVariable:         "a dump does not change binary logging or server settings",
 	ruleSystemSchema:         "the schema mysql is not loaded; migrate accounts with mysqldump --users",
 	ruleReservedAccount:      "reserved accounts are not loaded",

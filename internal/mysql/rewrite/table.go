@@ -59,14 +59,8 @@ func (r *rewriter) mariaDBTable(s stmt) bool {
 		return false
 	}
 	r.warn(ruleMariaDBTable)
-	for _, c := range changes {
-		switch c.Kind {
-		case mariadb.Collation:
-			r.warn(ruleCollation)
-		case mariadb.Versioning:
-			r.warn(ruleVersioning)
-		default:
-		}
+	if slices.ContainsFunc(changes, func(c mariadb.Change) bool { return c.Kind == mariadb.Collation }) {
+		r.warn(ruleCollation)
 	}
 	rest := newRewriter(text, r.Context, r.session)
 	rest.definition(rest.read(0).Tokens)
