@@ -101,7 +101,8 @@ func (c *checker) jsonColumns(ctx context.Context) error {
 	c.report.addFor(columns, Finding{
 		Name: "json_types", Severity: Warning,
 		What: "MySQL 5.7 does not expose all types inside JSON documents: an unsigned integer can become signed, " +
-			"a decimal in a document above 2 KiB can become a double, and a document with more than 4,096 members or elements can stop the copy",
+			"a decimal in a document above 2 KiB can become a double with the same digits, " +
+			"and a document with more than 4,096 members or elements can stop the copy",
 		Do: "no action is needed for smaller documents that applications wrote as text; otherwise upgrade the source server to 8.0 first",
 	})
 	return err

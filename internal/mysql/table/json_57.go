@@ -15,9 +15,10 @@ const storageSizeVersion = 50722
 //
 // To save time, the expression returns no type codes for a document whose text alone gives the
 // right types. It assumes this if JSON_STORAGE_SIZE is the same for the stored document and for its
-// text. That test can miss a DECIMAL that has the size of a DOUBLE, so a document of up to 2,048
-// bytes always gets type codes if it contains a fraction. The test also cannot tell signed from
-// unsigned integers, so integers never get a type code.
+// text. That test can miss a DECIMAL that has the size of a DOUBLE, so a document with a fraction
+// always gets type codes if it has up to 2,048 bytes, or if parsing its text would change that text,
+// as with 19.90. The test also cannot tell signed from unsigned integers, so integers never get a
+// type code.
 func jsonTypes57(name string, version int) string {
 	parts := []string{typeCode(name, scalarTypes)}
 	for _, path := range descendantPaths {
@@ -36,7 +37,8 @@ func jsonTypes57(name string, version int) string {
 	}
 	return fmt.Sprintf(
 		"IF(JSON_VALID(%[2]s) AND JSON_STORAGE_SIZE(%[1]s) = JSON_STORAGE_SIZE(%[2]s) "+
-			"AND (LENGTH(%[2]s) > 2048 OR %[2]s NOT REGEXP '[0-9][.][0-9]'), '', %[3]s)",
+			"AND (%[2]s NOT REGEXP '[0-9][.][0-9]' OR (LENGTH(%[2]s) > 2048 AND BINARY %[2]s = BINARY CONVERT(CAST(%[2]s AS JSON) USING utf8mb4))), "+
+			"'', %[3]s)",
 		name, "CONVERT("+name+" USING utf8mb4)", codes)
 }
 
