@@ -9,6 +9,7 @@ import (
 	"github.com/phxsql/phxsql/internal/admin/api"
 	"github.com/phxsql/phxsql/internal/migration/acl"
 	"github.com/phxsql/phxsql/internal/migration/importer"
+	"github.com/phxsql/phxsql/internal/mysql/table"
 	"github.com/phxsql/phxsql/internal/platform/display"
 	"github.com/phxsql/phxsql/internal/platform/hint"
 	"github.com/phxsql/phxsql/internal/platform/problem"
@@ -55,6 +56,24 @@ func (c *cutover) accountsToLock(ctx context.Context, src *source, accept []stri
 			importer.LockHint)
 	}
 	return names, c.o.Peers.Require(release.V5, "locking the source's accounts")
+}
+
+// checkRoot refuses the cut-over if applications on other machines could write to a restarted MySQL
+// 5.7 source as root, which the cut-over leaves unlocked for the operator.
+func (c *cutover) checkRoot(ctx context.Context, st State, accept []string) error {
+	if slices.Contains(accept, problem.ReadOnlyNotPersisted) || slices.Contains(accept, problem.Root) {
+		return nil
+	}
+	return c.mirror.withNewConn(ctx, st, func(ctx context.Context, s *mirrorSessions) error {
+		names, err := table.Values[string](ctx, s.source, `SELECT CONCAT(user, '@', host) FROM mysql.user
+			WHERE VERSION() LIKE '5.%' AND NOT @@GLOBAL.read_only AND user = 'root' AND host NOT IN ('localhost', '127.0.0.1', '::1')
+			AND account_locked = 'N' AND CONCAT(user, '@', host) <> CURRENT_USER()`)
+		if err != nil || len(names) == 0 {
+			return err
+		}
+		return api.Refused(problem.Root, "MySQL 5.7 is writable again after a restart, and other machines can log in to it as "+display.List(names, maxNamed),
+			"lock these accounts on the source; or, if no application uses them, cut over anyway: 'phxsql import finish --accept "+problem.Root+"'")
+	})
 }
 
 func (s *source) writingAccounts(ctx context.Context) ([]acl.Name, error) {

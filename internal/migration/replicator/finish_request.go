@@ -125,6 +125,9 @@ func (c *cutover) check(ctx context.Context, st State, accept []string) ([]api.P
 	if err := c.mirror.checkAccounts(ctx, st, accept); err != nil {
 		return nil, err
 	}
+	if err := c.checkRoot(ctx, st, accept); err != nil {
+		return nil, err
+	}
 	definitions, err := c.checkDefinitions(ctx, st, accept)
 	if err != nil {
 		return nil, err

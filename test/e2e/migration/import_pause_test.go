@@ -327,7 +327,9 @@ func TestImportFromMySQL57(t *testing.T) {
 	source.exec(replaceImplicitIndexes...)
 	source.exec("CHANGE MASTER TO MASTER_HOST = 'unused'", "START SLAVE SQL_THREAD")
 	m.refused("is a replica", "import", "finish")
-	source.exec("STOP SLAVE")
+	source.exec("STOP SLAVE", "CREATE USER root@'10.%' IDENTIFIED BY 'secret-2'")
+	m.refused("can log in to it as root@10.%", "import", "finish")
+	source.exec("ALTER USER root@'10.%' ACCOUNT LOCK")
 	m.refused("read_only parameter", "import", "finish")
 	source.exec("SET GLOBAL read_only = ON")
 	m.refused("mover@% (by calling shop.p)", "import", "finish") // read_only does not stop the procedure's definer
