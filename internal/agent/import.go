@@ -31,6 +31,7 @@ func newReplicator(a *Agent) *replicator.Replicator {
 		Replicates: o.replicates, KeepsData: o.keepsData, WhyNotPromotable: o.unfit,
 		Members: func() []paxos.Member { return a.group.Leader().Members.List },
 		Cluster: a.roster.Cluster, Inherited: a.fork.Inherits, Change: a.settings.Change, IsOwnAddr: o.isMemberAddr,
+		RequiresTLS: func() bool { return config.LoginsOf(a.settings.Now()).RequireTLS },
 		MarkUnverified: func() error {
 			defer a.loop.MarkUnverified()
 			return a.db.Data.MarkUnverified()

@@ -25,6 +25,8 @@ type assessment struct {
 	// log is served by the member's agent, not by mysqld.
 	member  bool
 	service hosting.Service
+	// requiresTLS is true if the source server refuses clients without TLS.
+	requiresTLS bool
 }
 
 // These clauses of findings apply only to an import with a cut-over.

@@ -3,6 +3,7 @@ package importer
 import (
 	"cmp"
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 
@@ -34,7 +35,8 @@ func (a *assessment) options() {
 	if a.variables == nil {
 		return
 	}
-	var differ, set, tokens []string
+	var differ, tokens []string
+	values := map[string]string{}
 	for name, theirs := range a.source.variables {
 		name = cmp.Or(renamedOptions[name], name)
 		ours, known := a.variables[name]
@@ -45,15 +47,13 @@ func (a *assessment) options() {
 			tokens = append(tokens, name)
 		}
 		differ = append(differ, fmt.Sprintf("%s: %q on the source server, %q in the cluster", name, theirs, ours))
-		set = append(set, "mysqld."+name+" "+display.ShellWord(currentValue(name, theirs)))
+		values[name] = currentValue(name, theirs)
 	}
-	differ, set = slices.Compact(slices.Sorted(slices.Values(differ))), slices.Compact(slices.Sorted(slices.Values(set)))
-	if len(set) > 0 {
-		a.report.add(Finding{
-			Name: "options", Severity: Warning, ChangesSetting: true, What: "options that change what statements store or return, or when they time out",
-			Do: "if applications depend on them: phxsql config set " + strings.Join(set, " "),
-		}.withObjects(differ))
+	if a.requiresTLS && !a.facts.RequiresTLS {
+		differ = append(differ, SecureTransport+`: "ON" on the source server, "OFF" in the cluster`)
+		values[SecureTransport] = "ON"
 	}
+	a.report.addFor(slices.Compact(slices.Sorted(slices.Values(differ))), a.optionsFinding(values))
 	slices.Sort(tokens)
 	a.report.addFor(tokens, Finding{Name: "fulltext_options", Severity: Warning,
 		What: "options that decide which words a FULLTEXT index holds; a member that builds the index with different values finds different rows",
@@ -65,6 +65,30 @@ func (a *assessment) options() {
 			What: "the cluster does not allow LOAD DATA LOCAL, with which rows are copied",
 			Do:   "phxsql config set mysqld.local_infile ON"})
 	}
+}
+
+// optionsFinding describes the options that differ, given their values on the source.
+func (a *assessment) optionsFinding(values map[string]string) Finding {
+	var set []string
+	for _, name := range slices.Sorted(maps.Keys(values)) {
+		set = append(set, "mysqld."+name+" "+display.ShellWord(values[name]))
+	}
+	f := Finding{
+		Name: AcceptOptions, Severity: Warning, ChangesSetting: true, What: "options that change what statements store or return, or when they time out",
+		Do: "if applications depend on them: phxsql config set " + strings.Join(set, " "),
+	}
+	others := a.adopt(values)
+	if len(a.report.Adopted) > 0 {
+		f.What += "; the import itself sets " + strings.Join(slices.Sorted(maps.Keys(a.report.Adopted)), ", ")
+	}
+	stops := func(name string) bool {
+		return IsDecisive(name, values[name]) && (a.source.Beside == nil || !slices.Contains(definitionDefaults, name))
+	}
+	if slices.ContainsFunc(others, stops) {
+		f.Severity = a.severityOfDifference()
+		f.Do = "set them, or accept the difference: phxsql config set " + strings.Join(set, " ")
+	}
+	return f
 }
 
 // removedModes are the SQL modes that MySQL 8.0 removed.

@@ -21,6 +21,7 @@ type scenario struct {
 	bytes, free     int64
 	copyOnly        bool
 	member          bool
+	configured      string // an option that an operator has set in the cluster
 
 	want     string // the findings in order, as name:severity separated by spaces
 	mentions string // text that the findings must contain
@@ -47,7 +48,8 @@ func (s scenario) verify(t *testing.T, assess func(*assessment)) {
 	}
 	a := assessment{
 		source: &Source{Version: version, variables: parseVariables(s.source), Filter: s.filter}, variables: parseVariables(s.cluster),
-		facts: Facts{CopyOnly: s.copyOnly, Free: s.free}, report: &Report{Bytes: s.bytes}, objects: s.objects, member: s.member,
+		facts:  Facts{CopyOnly: s.copyOnly, Free: s.free, Configured: map[string]bool{s.configured: true}},
+		report: &Report{Bytes: s.bytes}, objects: s.objects, member: s.member,
 	}
 	assess(&a)
 	var got []string
@@ -151,6 +153,10 @@ func TestAssessOptions(t *testing.T) {
 		{source: "sql_mode=NO_AUTO_CREATE_USER,ANSI_QUOTES", cluster: "sql_mode=", want: "options:changes", mentions: "mysqld.sql_mode ANSI_QUOTES "},
 		{source: "tx_isolation=SERIALIZABLE", cluster: "transaction_isolation=REPEATABLE-READ",
 			want: "options:changes", mentions: "mysqld.transaction_isolation"},
+		{source: "sql_mode=ANSI_QUOTES", cluster: "sql_mode=", copyOnly: true, want: "options:changes"},
+		{source: "sql_mode=ANSI_QUOTES", cluster: "sql_mode=", copyOnly: true, configured: "sql_mode", want: "options:stops"},
+		{source: "lc_time_names=de_DE", cluster: "lc_time_names=en_US", copyOnly: true, want: "options:stops"},
+		{source: "wait_timeout=1", cluster: "wait_timeout=2", copyOnly: true, want: "options:changes"},
 		{source: "ngram_token_size=3", cluster: "ngram_token_size=2", want: "options:changes fulltext_options:changes"},
 		{source: "max_allowed_packet=2048", cluster: "max_allowed_packet=1024", want: "max_allowed_packet:changes", mentions: "max_allowed_packet 2048"},
 		{source: "max_allowed_packet=1024", cluster: "max_allowed_packet=2048"},

@@ -26,6 +26,12 @@ type Facts struct {
 	// Try enables a trial run, which creates the source's definitions in scratch schemas of the
 	// cluster.
 	Try bool
+	// Configured holds the names of the mysqld options that an operator has set in the cluster.
+	Configured map[string]bool
+	// RequiresTLS is true if the cluster refuses clients without TLS. PortRequiresTLS, if set, asks a
+	// source that is a cluster whether it does.
+	RequiresTLS     bool
+	PortRequiresTLS func(context.Context) (bool, error)
 	// Findings are the results of checks that the cluster has run itself.
 	Findings []Finding
 }
@@ -75,6 +81,7 @@ var checks = []check{
 	{"account locks", (*checker).accountLocks},
 	{"sessions without a binary log", (*checker).unloggedSessions},
 	{"the MySQL series", (*checker).engine},
+	{"options", (*checker).requiredTLS},
 	{"options", withoutQueries((*assessment).options)},
 	{"new sessions", (*checker).sessions},
 	{"time zones", (*checker).timeZones},

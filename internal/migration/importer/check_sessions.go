@@ -33,12 +33,12 @@ func (c *checker) sessions(ctx context.Context) error {
 			differ = append(differ, fmt.Sprintf("SET SESSION %s = %s", name, theirs))
 		}
 	}
-	c.report.addFor(differ, Finding{Name: "session_defaults", Severity: Warning, ChangesSetting: true,
+	c.report.addFor(differ, Finding{Name: "session_defaults", Severity: c.severityOfDifference(), ChangesSetting: true,
 		What: "sessions begin with different values on the source server",
 		Do:   "if applications depend on them, let them run these statements, or put them into mysqld.init_connect with 'phxsql config set'"})
 	charset, err := endpoint.LoginCharset(ctx, c.source.config)
 	if err == nil && charset != endpoint.Charset {
-		c.report.add(Finding{Name: "forced_character_set", Severity: Warning, ChangesSetting: true,
+		c.report.add(Finding{Name: "forced_character_set", Severity: stopsUnless(c.variables["init_connect"] != ""), ChangesSetting: true,
 			What: "the source server gives sessions the character set " + charset + " regardless of what the client requests, and the cluster does not",
 			Do:   "configure the applications for " + charset + ", or: phxsql config set mysqld.init_connect 'SET NAMES " + charset + "'"})
 	}
@@ -71,7 +71,7 @@ func Settings(ctx context.Context, server table.Queryer) (map[string]string, err
 	}
 	settings := map[string]string{}
 	for name, value := range variables {
-		if name = cmp.Or(renamedOptions[name], name); isCompared(name) || slices.Contains(sessionDefaults, name) {
+		if name = cmp.Or(renamedOptions[name], name); isCompared(name) || slices.Contains(sessionDefaults, name) || name == SecureTransport {
 			settings[name] = strings.ToLower(currentValue(name, value))
 		}
 	}

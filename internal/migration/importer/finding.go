@@ -52,6 +52,8 @@ type Report struct {
 	Series string `json:"recommended_series,omitempty"`
 	// Findings are sorted by descending severity.
 	Findings []Finding `json:"findings"`
+	// Adopted holds the source's values of the options that the import sets in the cluster.
+	Adopted map[string]string `json:"-"`
 }
 
 // Blockers returns the names of the findings that prevent the import and are not accepted.

@@ -28,6 +28,7 @@ var mariaDBChecks = []check{
 	{"stopwords", (*checker).stopwords},
 	{"what is not copied", (*checker).omissions},
 	{"the MySQL series", (*checker).engine},
+	{"options", (*checker).requiredTLS},
 	{"options", withoutQueries((*assessment).mariaDBOptions)},
 	{"new sessions", (*checker).sessions},
 	{"time zones", (*checker).timeZones},

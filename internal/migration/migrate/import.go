@@ -82,7 +82,8 @@ func (i *Import) Close() error { return i.src.Close() }
 // BlockedError.
 func (i *Import) Check(ctx context.Context, c *api.Client) error {
 	if c == nil {
-		return i.check(ctx, nil, importer.Facts{CopyOnly: i.CopyOnly})
+		_, err := i.check(ctx, nil, importer.Facts{CopyOnly: i.CopyOnly})
+		return err
 	}
 	if err := refuseConcurrent(ctx, c); err != nil {
 		return err
@@ -92,7 +93,10 @@ func (i *Import) Check(ctx context.Context, c *api.Client) error {
 		return err
 	}
 	facts.Try = true
-	return withTarget(ctx, c, func(to *importer.Cluster) error { return i.checkWith(ctx, c, to, facts) })
+	return withTarget(ctx, c, func(to *importer.Cluster) error {
+		_, err := i.checkWith(ctx, c, to, facts)
+		return err
+	})
 }
 
 // Run checks the source server, copies its data and starts replication.
@@ -171,10 +175,14 @@ func (i *Import) load(ctx context.Context, c *api.Client, res *Result) error {
 	}
 	copied := false
 	err = withTarget(ctx, c, func(to *importer.Cluster) error {
-		if err := i.checkWith(ctx, c, to, facts); err != nil {
+		report, err := i.checkWith(ctx, c, to, facts)
+		if err != nil {
 			return err
 		}
-		err := i.copy(ctx, c, to, res)
+		if err := i.adoptOptions(ctx, c, report.Adopted); err != nil {
+			return err
+		}
+		err = i.copy(ctx, c, to, res)
 		copied = err == nil
 		return err
 	})
@@ -188,7 +196,7 @@ func (i *Import) load(ctx context.Context, c *api.Client, res *Result) error {
 // facts reads the members' status, and returns the information about the cluster that
 // importer.Check needs.
 func (i *Import) facts(ctx context.Context, c *api.Client) (importer.Facts, error) {
-	f := importer.Facts{CopyOnly: i.CopyOnly}
+	f := importer.Facts{CopyOnly: i.CopyOnly, PortRequiresTLS: i.Source.endpoint.PortRequiresTLS}
 	st, err := c.Status(ctx)
 	for _, m := range st.Members {
 		if m.DiskFree > 0 && m.State != api.StateWitness && (f.Free == 0 || m.DiskFree < f.Free) {
@@ -198,6 +206,9 @@ func (i *Import) facts(ctx context.Context, c *api.Client) (importer.Facts, erro
 			f.Members = append(f.Members, host)
 		}
 	}
+	if err == nil {
+		err = readOptions(ctx, c, &f)
+	}
 	if err == nil && !i.CopyOnly {
 		f.Findings = i.Source.checkFromLeader(ctx, c)
 	}
@@ -205,30 +216,30 @@ func (i *Import) facts(ctx context.Context, c *api.Client) (importer.Facts, erro
 }
 
 // checkWith finds out what already lives in the cluster, and then calls check.
-func (i *Import) checkWith(ctx context.Context, c *api.Client, to *importer.Cluster, facts importer.Facts) (err error) {
+func (i *Import) checkWith(ctx context.Context, c *api.Client, to *importer.Cluster, facts importer.Facts) (r importer.Report, err error) {
 	if err := forgetCompleted(ctx, c, to); err != nil {
-		return err
+		return r, err
 	}
 	if i.src.Beside, err = importer.ReadResidents(ctx, i.src, to); err != nil {
-		return err
+		return r, err
 	}
 	return i.check(ctx, to, facts)
 }
 
 // check examines the source server, and passes the findings to Options.OnReport. It returns a
 // BlockedError if a finding prevents the import.
-func (i *Import) check(ctx context.Context, to *importer.Cluster, facts importer.Facts) error {
+func (i *Import) check(ctx context.Context, to *importer.Cluster, facts importer.Facts) (importer.Report, error) {
 	r, err := importer.Check(ctx, i.src, to, facts)
 	if err != nil {
-		return err
+		return r, err
 	}
 	if err := i.OnReport(r); err != nil {
-		return err
+		return r, err
 	}
 	if blockers := r.Blockers(i.Accept); len(blockers) > 0 {
-		return BlockedError(blockers)
+		return r, BlockedError(blockers)
 	}
-	return nil
+	return r, nil
 }
 
 // copy makes the initial copy.

@@ -1,7 +1,9 @@
 package replicator
 
 import (
+	"maps"
 	"slices"
+	"strings"
 
 	"github.com/phxsql/phxsql/internal/admin/api"
 	"github.com/phxsql/phxsql/internal/admin/remedy"
@@ -64,6 +66,21 @@ func changedSettings(recorded map[string]uint32, source, cluster map[string]stri
 	}
 	slices.Sort(changed)
 	return changed
+}
+
+// judgeOptions refuses the cut-over if a decisive setting differs, unless the operator has accepted that.
+func judgeOptions(source, cluster map[string]string, accept []string) error {
+	var differ []string
+	for _, name := range slices.Sorted(maps.Keys(source)) {
+		if ours, known := cluster[name]; known && ours != source[name] && importer.IsDecisive(name, source[name]) {
+			differ = append(differ, name)
+		}
+	}
+	if len(differ) == 0 || slices.Contains(accept, importer.AcceptOptions) {
+		return nil
+	}
+	return api.Refused(importer.AcceptOptions, "options that affect results or access differ between the source and the cluster: "+strings.Join(differ, ", "),
+		"set the source's values with 'phxsql config set mysqld.NAME VALUE'; or cut over anyway: 'phxsql import finish --accept "+importer.AcceptOptions+"'")
 }
 
 // judgeSettings returns a notice that lists the changed settings. If the time zone is among them,

@@ -152,6 +152,23 @@ func TestOnlyNewDifferencesOfSettingsAreReported(t *testing.T) {
 	}
 }
 
+func TestDecisiveOptionsPreventCutOver(t *testing.T) {
+	for _, c := range []struct{ name, source, cluster, accept, want string }{
+		{"sql_mode", "a", "a", "", "proceed"},
+		{"sql_mode", "", "a", "", "refuse options"},
+		{"sql_mode", "", "a", "options", "proceed"},
+		{"unique_checks", "off", "on", "", "refuse options"},
+		{"wait_timeout", "1", "2", "", "proceed"},
+		{"init_connect", "", "set names latin1", "", "proceed"},
+		{importer.TimeZoneSetting, "a", "b", "", "proceed"},
+	} {
+		err := judgeOptions(map[string]string{c.name: c.source}, map[string]string{c.name: c.cluster}, strings.Fields(c.accept))
+		if got := verdictOf(nil, err); got != c.want {
+			t.Errorf("%+v: %s", c, got)
+		}
+	}
+}
+
 func TestUnloggedChangesAreComparedRefusedOrReported(t *testing.T) {
 	tables := []table.Name{{Schema: "s", Name: "small"}, {Schema: "s", Name: "large"}}
 	for name, c := range map[string]struct {

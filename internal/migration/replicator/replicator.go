@@ -52,6 +52,8 @@ type Options struct {
 	Tables tabledef.Replica
 	// Audit returns the interval and rate of row comparisons.
 	Audit func() config.Audit
+	// RequiresTLS reports whether this node refuses clients without TLS.
+	RequiresTLS func() bool
 	// Leads returns the epoch (term) in which this node is the leader and may propose the source's
 	// transactions. It returns false if the node is not the leader, or if it is the master and
 	// accepts client writes.

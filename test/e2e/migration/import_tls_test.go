@@ -62,7 +62,7 @@ func (m importFixture) stopsWith(text string) {
 func TestImportNoticesAnotherCertificate(t *testing.T) {
 	testenv.OnlyFull(t)
 	fixture.Parallel(t)
-	source := newSource(t, mysqltest.Template{}, "--secure-file-priv="+t.TempDir())
+	source := newSource(t, mysqltest.Template{}, "--secure-file-priv="+t.TempDir(), "--sql-mode=", "--character-set-server=latin1")
 	source.exec("CREATE DATABASE shop", importedTable, "INSERT INTO shop.t VALUES (1, 'a')")
 	m := startImport(t, fixture.Start(t, drill.Options{Nodes: 1, Extra: fixture.LongLease + withBalancer}), source)
 	from, first := "mover@"+source.Addr, source.caFingerprint()
@@ -90,6 +90,10 @@ func TestImportNoticesAnotherCertificate(t *testing.T) {
 	m.run("import", "trust", second)
 	m.agrees(allRows)
 
+	m.has("SELECT CONCAT(@@GLOBAL.sql_mode, '/', @@GLOBAL.collation_server)", "/latin1_swedish_ci")
+	source.exec("SET GLOBAL require_secure_transport = ON, GLOBAL div_precision_increment = 6")
+	m.refused("div_precision_increment, require_secure_transport", "import", "finish")
+	source.exec("SET GLOBAL require_secure_transport = OFF, GLOBAL div_precision_increment = DEFAULT")
 	m.run("import", "finish")
 	m.refused("cannot connect to the cluster with TLS",
 		"import", "failback", "start", "--source", from, "--cluster-ca", filepath.Join(source.dataDir(), "ca.pem"))

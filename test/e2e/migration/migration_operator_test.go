@@ -350,6 +350,9 @@ func (m *migration) finish(v victim) (killed bool, err error) {
 	}
 	began := time.Now()
 	args := []string{"import", "finish"}
+	if len(m.options) > 0 {
+		args = append(args, "--accept", importer.AcceptOptions)
+	}
 	if m.source == "5.7" { // the source gets super_read_only as an option, so that its accounts stay comparable; see migrationSource.fenced
 		args = append(args, "--accept", "read_only_not_persisted")
 	}

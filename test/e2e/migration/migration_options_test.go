@@ -67,7 +67,7 @@ func (m *migration) check() (remedied bool) {
 		if _, text, _ := strings.Cut(out, "{"); json.NewDecoder(strings.NewReader("{"+text)).Decode(&report) != nil || round == 3 {
 			m.t.Fatalf("the check fails: %v\n%s", err, out)
 		}
-		blockers := report.Blockers(acceptedFindings)
+		blockers := report.Blockers(slices.Concat(acceptedFindings, m.accepted))
 		for _, f := range report.Findings {
 			if slices.Contains(blockers, f.Name) || (f.Name == "options" && m.adoptOptions && !m.checked) {
 				m.remedy(f)
@@ -101,6 +101,8 @@ func (m *migration) remedy(f importer.Finding) {
 		m.restartSource()
 	case f.Name == "generated_values":
 		m.makeOrdinary(strings.Join(f.Objects, "\n"))
+	case f.Name == "forced_character_set":
+		m.accepted = append(m.accepted, f.Name)
 	case printed && (f.Name == "time_zone" || f.Name == "options"):
 		args := []string{"config", "set"}
 		for _, word := range shellWord.FindAllString(command, -1) {
