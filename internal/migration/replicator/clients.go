@@ -126,7 +126,8 @@ func (c *Clients) connect() (login, *source, error) {
 	if c.pool != nil {
 		c.pool.close()
 	}
-	c.creds, c.pool, c.probed = creds, src, time.Time{}
+	c.creds, c.pool = creds, src
+	c.probed = time.Time{}
 	return creds, src, nil
 }
 

@@ -79,7 +79,8 @@ func TestChecksumVersionsAreStable(t *testing.T) {
 func TestQueriesForMySQL57AndLaterVersionsReturnSameValues(t *testing.T) {
 	conn := session(t)
 	tablegen.Exec(t, conn, "CREATE TABLE t (j JSON)", `INSERT INTO t VALUES (NULL), ('{"a": [1, "b"]}'), (JSON_ARRAY(12345.67)), (CAST(NOW() AS JSON)),
-		(JSON_ARRAY(12345.60, REPEAT('x', 3000))), (JSON_OBJECT('a', JSON_ARRAY(`+strings.Repeat("1.5e0, 1.50, x'ff', NULL, ", 10)+"JSON_OBJECT('b', CURDATE()))))")
+		(JSON_ARRAY(12345.60, REPEAT('x', 3000))),
+		(JSON_OBJECT('a', JSON_ARRAY(`+strings.Repeat("1.5e0, 1.50, x'ff', NULL, ", 10)+"JSON_OBJECT('b', CURDATE()))))")
 	d, err := table.Describe(t.Context(), conn, table.Name{Schema: "target", Name: "t"})
 	check(t, err)
 	want := fingerprintOf(t, conn, d).digests

@@ -35,7 +35,8 @@ func (m importFixture) logsIn(user, address, tlsMode, want string) {
 	db := sql.OpenDB(connector)
 	defer db.Close()
 	var got string
-	err = db.QueryRow("SELECT CONCAT(CURRENT_USER(), ' ', variable_value) FROM performance_schema.session_status WHERE variable_name = 'Ssl_version'").Scan(&got)
+	const query = "SELECT CONCAT(CURRENT_USER(), ' ', variable_value) FROM performance_schema.session_status WHERE variable_name = 'Ssl_version'"
+	err = db.QueryRow(query).Scan(&got)
 	if !strings.Contains(fmt.Sprint(got, err), want) {
 		m.t.Errorf("%s from %s with tls=%s: got %q, %v; want %q", user, address, tlsMode, got, err, want)
 	}
