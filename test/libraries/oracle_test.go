@@ -30,7 +30,7 @@ func (r *reference) check(pauseAt int, told outcome, stored state) error {
 		return nil
 	case r.before == nil:
 		return errors.New("the migration has not finished")
-	case r.commits() == 1 && slices.Equal(stored, r.final):
+	case r.commits() == 1 && slices.Equal(stored, r.final) && !slices.Equal(r.before[pauseAt-1], r.final):
 		return errors.New("its only write or transaction is stored, but was reported as failed")
 	case !slices.ContainsFunc(r.statesFrom(pauseAt), func(s state) bool { return slices.Equal(s, stored) }):
 		return fmt.Errorf("it has left data that the stock server never had from that command on:\n%s", difference(r.final, stored))
@@ -57,6 +57,7 @@ func TestReferenceDetectsWrongEnds(t *testing.T) {
 	half, whole := state{"debit"}, state{"credit", "debit"}
 	transaction := &reference{result: "2 rows", before: []state{empty, empty, empty}, final: whole}
 	twoWrites := &reference{result: "2 rows", before: []state{empty, half, whole}, final: whole}
+	writeAndRead := &reference{result: "2 rows", before: []state{empty, whole, whole}, final: whole}
 	migration := &reference{result: "2 rows", final: whole}
 	done, failed := outcome{"done", "2 rows"}, outcome{"failed", "error 1213"}
 	for _, c := range []struct {
@@ -74,6 +75,8 @@ func TestReferenceDetectsWrongEnds(t *testing.T) {
 		{"stored, but reported as failed", transaction, failed, whole, false},
 		{"the second write has failed", twoWrites, failed, half, true},
 		{"a write before the pause is lost", twoWrites, failed, empty, false},
+		{"a read after the commit has failed", writeAndRead, failed, whole, true},
+		{"the commit before that read is lost", writeAndRead, failed, empty, false},
 		{"finished migration", migration, done, whole, true},
 		{"failed migration", migration, failed, whole, false},
 	} {

@@ -72,12 +72,12 @@ func (e Endpoint) PortRequiresTLS(ctx context.Context) (bool, error) {
 	defer nc.Close() //nolint:errcheck // the handshake is never completed
 	defer context.AfterFunc(ctx, func() { _ = nc.Close() })()
 	_ = nc.SetDeadline(time.Now().Add(Timeout))
-	_, err = readPacket(nc)
+	err = skipPacket(nc)
 	if err == nil {
 		_, err = nc.Write(wire.AppendPacket(nil, 1, make([]byte, wire.TLSRequestSize)))
 	}
 	if err == nil {
-		_, err = readPacket(nc)
+		err = skipPacket(nc)
 	}
 	switch refusal, ok := errors.AsType[*wire.Error](err); {
 	case ok && refusal.Code == wire.CodeSecureTransportRequired:
@@ -88,20 +88,20 @@ func (e Endpoint) PortRequiresTLS(ctx context.Context) (bool, error) {
 	return false, fmt.Errorf("ask %s whether it requires TLS: %w", nc.RemoteAddr(), cmp.Or(err, errors.New("unexpected response")))
 }
 
-// readPacket returns the payload of a packet of the connection phase, or the error in it.
-func readPacket(r io.Reader) ([]byte, error) {
+// skipPacket reads a packet of the connection phase, and returns the error in it, if any.
+func skipPacket(r io.Reader) error {
 	head := make([]byte, wire.HeaderSize)
 	if _, err := io.ReadFull(r, head); err != nil {
-		return nil, err
+		return err
 	}
 	payload := make([]byte, min(wire.PayloadLen(head), 1<<16))
 	if _, err := io.ReadFull(r, payload); err != nil {
-		return nil, err
+		return err
 	}
 	if len(payload) > 0 && payload[0] == wire.MarkERR {
 		if e, ok := wire.ParseError(payload); ok {
-			return nil, e
+			return e
 		}
 	}
-	return payload, nil
+	return nil
 }

@@ -2,12 +2,14 @@ import static org.quartz.JobBuilder.newJob;
 import static org.quartz.SimpleScheduleBuilder.repeatHourlyForever;
 import static org.quartz.TriggerBuilder.newTrigger;
 
+import com.zaxxer.hikari.HikariDataSource;
 import java.sql.Connection;
+import java.sql.DriverManager;
 import java.sql.SQLException;
 import java.time.Instant;
 import java.util.Date;
 import java.util.Map;
-import javax.sql.DataSource;
+import java.util.Properties;
 import org.quartz.Job;
 import org.quartz.JobExecutionContext;
 import org.quartz.JobKey;
@@ -31,7 +33,7 @@ class QuartzService {
     static final Date START = Date.from(Instant.parse("2100-01-01T00:00:00Z"));
 
     /** Quartz's registry of data sources is not thread-safe, so all runs share one entry. */
-    static final ThreadLocal<DataSource> POOL = new ThreadLocal<>();
+    static final ThreadLocal<HikariDataSource> POOL = new ThreadLocal<>();
 
     static {
         DBConnectionManager.getInstance().addConnectionProvider("pool", new PoolOfThread());
@@ -61,8 +63,8 @@ class QuartzService {
         }
     }
 
-    static JobStoreTX openStore(Run run) throws SchedulerException {
-        POOL.set(run.openPool());
+    static JobStoreTX openStore(Run run) throws SchedulerException, SQLException {
+        POOL.set(run.openPool().unwrap(HikariDataSource.class));
         var store = new JobStoreTX();
         store.setDataSource("pool");
         store.setInstanceName(run.tenant + ":main");
@@ -75,7 +77,15 @@ class QuartzService {
     static class PoolOfThread implements ConnectionProvider {
         @Override
         public Connection getConnection() throws SQLException {
-            return POOL.get().getConnection();
+            var pool = POOL.get();
+            if (pool.getHikariPoolMXBean().getActiveConnections() == 0) {
+                return pool.getConnection();
+            }
+            // After a failed COMMIT, Quartz checks the outcome on a second connection, but the pool has only one.
+            var properties = (Properties) pool.getDataSourceProperties().clone();
+            properties.put("user", pool.getUsername());
+            properties.put("password", pool.getPassword());
+            return DriverManager.getConnection(pool.getJdbcUrl(), properties);
         }
 
         @Override
