@@ -11,10 +11,12 @@ func GenerateReadOnly(seed uint64, skip *regexp.Regexp) Session {
 var mayWrite = regexp.MustCompile(`^(INSERT|REPLACE|UPDATE|DELETE|DROP TABLE|PREPARE|EXECUTE|START TRANSACTION READ WRITE)|` +
 	`FOR (UPDATE|SHARE)|draw|commits|writer_`)
 
-// withoutWrite returns the given statement, or a query if the statement may write and the session
-// must not.
+// takesNamedLock matches the calls of GET_LOCK that the port sees, and refuses.
+var takesNamedLock = regexp.MustCompile(`GET_LOCK\('sd|take_lock`)
+
+// withoutWrite returns the given statement, or a query if the session's port would refuse the statement.
 func (g *generator) withoutWrite(text string) string {
-	if g.port == readOnlyPort && mayWrite.MatchString(text) {
+	if g.port == readOnlyPort && (mayWrite.MatchString(text) || takesNamedLock.MatchString(text)) {
 		return g.expand(pick(g, sharedRows...))
 	}
 	return text
