@@ -356,13 +356,17 @@ func (c *Command) TakesNamedLock(programs Programs) bool {
 	takes := func(e statement.Effects) bool {
 		return e&(statement.TakesLocks|statement.RunsDynamicSQL) == statement.TakesLocks
 	}
+	calls := false
 	for i := range c.Analysis.Statements {
-		st := &c.Analysis.Statements[i]
-		if (st.Lock != nil && st.Lock.Action == statement.Acquire) || (takes(st.Effects) && !st.LocksInstance) {
+		switch st := &c.Analysis.Statements[i]; {
+		case st.LocksInstance, st.UnlocksInstance: // these can be calls of the node's own procedures
+		case st.Lock != nil && st.Lock.Action == statement.Acquire, takes(st.Effects):
 			return true
+		case st.Kind == statement.Call:
+			calls = true
 		}
 	}
-	if !c.Analysis.Has(statement.Call) {
+	if !calls {
 		return false
 	}
 	effects, _ := programs.Effects(c.Analysis.Names)
