@@ -104,10 +104,13 @@ func (m *migration) restoreAndClaim() error {
 // depend on the replay that may follow.
 func (m *migration) restoreWithLocks(restore func(state.Conn) error, epoch uint64, finishes bool) error {
 	d := &m.s.dispatcher
-	if err := restore(d); err != nil || !d.state.HasNamedLocks() {
+	err := restore(d)
+	if !d.state.HasNamedLocks() {
 		return err
 	}
-	err := m.reclaimLocks()
+	if err == nil {
+		err = m.reclaimLocks()
+	}
 	if err == nil {
 		err = d.stepClaim(epoch, finishes)
 	}

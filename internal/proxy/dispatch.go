@@ -301,6 +301,9 @@ func (d *dispatcher) roundTrip(payload []byte, o protocol.Observer) (*protocol.R
 	if !d.connected() {
 		return nil, errDetached
 	}
+	if r.Err != nil && r.Err.Message == errLateClaim.Message { // a caller may tolerate the server's errors, but must stop at this one
+		return nil, state.ReplayLate
+	}
 	return r, nil
 }
 

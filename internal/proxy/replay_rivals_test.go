@@ -217,3 +217,36 @@ func TestLateReplayLosesOnlyItsTransaction(t *testing.T) {
 		t.Errorf("the lock is lost: %s", got)
 	}
 }
+
+// The phase ends while the session is being restored, which tolerates the failure of a PREPARE. The
+// replay must not begin afterward, because nothing would interrupt it.
+func TestClaimThatIsLateDuringRestoreIsNotReplayed(t *testing.T) {
+	n := startClaimingNodes(t, func(o *Options) { o.RecoveryTime = time.Second })
+	n.exec(t, "CREATE TABLE t.gate (id INT PRIMARY KEY)")
+	holder, _ := n.connect(2, "INSERT INTO r (n) VALUES (0)", "PREPARE a FROM 'TABLE gate'", "PREPARE b FROM 'TABLE gate'",
+		"BEGIN", "SELECT SLEEP(n) FROM r")
+	defer holder.Close()
+	rival, err := n.DB.Conn(t.Context())
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer rival.Close()
+	n.ask(rival, "BEGIN; SELECT * FROM t.gate")
+	defer n.ask(rival, "ROLLBACK")
+	go n.DB.Exec("DROP TABLE t.gate") // its waiting lock blocks each PREPARE
+	testenv.Eventually(t, "the waiting DROP", func() bool {
+		return n.ask(rival, "SELECT COUNT(*) FROM information_schema.processlist WHERE info = 'DROP TABLE t.gate' AND state LIKE 'Waiting%'") == "1"
+	})
+	n.failOver("UPDATE t.r SET n = 60")
+	testenv.Eventually(t, "the end of the claim", func() bool {
+		if n.ask(rival, "SELECT COUNT(*) FROM information_schema.processlist WHERE state = 'User sleep' AND info LIKE 'SELECT SLEEP(n)%'") != "0" {
+			t.Error("the replay has begun after the recovery phase")
+			return true
+		}
+		return n.rolledBack(state.ReplayLate) == 1
+	})
+	n.ask(rival, "ROLLBACK")
+	if got := n.ask(holder, "COMMIT"); !strings.HasPrefix(got, "error: Error 1213") {
+		t.Errorf("the transaction was not lost: %s", got)
+	}
+}

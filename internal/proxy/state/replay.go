@@ -2,6 +2,7 @@ package state
 
 import (
 	"bytes"
+	"errors"
 	"fmt"
 	"slices"
 	"time"
@@ -118,7 +119,7 @@ func (r *Replay) Run(conn Replayer, claim Claim) error {
 func (r *Replay) RollBack(conn Conn) bool {
 	s, server := r.session, server{conn, r.session.caps}
 	err := server.exec(rollback)
-	if refused(err) { // the master ends a late claim by refusing or killing one command
+	if refused(err) || errors.Is(err, ReplayLate) { // the master ends a late claim by refusing or killing one command
 		err = server.exec(rollback)
 	}
 	irreversible := func(p plannedStep) bool { return len(p.assigned) > 0 || p.definition != nil }
