@@ -35,7 +35,8 @@ type readScope struct {
 	global   bool          // the session had the global read lock before the current command
 }
 
-// snapshotState is what the proxy knows about a transaction's snapshot. The server does not report it.
+// snapshotState is what the proxy knows about a transaction's snapshot. The server does not report
+// it.
 type snapshotState uint8
 
 const (
@@ -51,8 +52,8 @@ const (
 	needsNothing dataNeed = iota
 	needsFreshData
 	// needsFreshDataUnlessDDL is for a query that may have a snapshot already. Its transaction may
-	// block DDL that the follower must apply, so it does not wait long for DDL. If it then takes the
-	// snapshot, that is still no older than the transaction's first query.
+	// block DDL that the follower must apply, so it does not wait long for DDL. If it then takes
+	// the snapshot, that is still no older than the transaction's first query.
 	needsFreshDataUnlessDDL
 )
 
@@ -90,8 +91,8 @@ func (r *readScope) need(s *session, c *state.Command) dataNeed {
 	return need
 }
 
-// unlockBeforeRead releases the session's tables if the command begins by doing that, and then reads.
-// The command can then wait for fresh data without blocking replication.
+// unlockBeforeRead releases the session's tables if the command begins by doing that, and then
+// reads. The command can then wait for fresh data without blocking replication.
 func (r *readScope) unlockBeforeRead(s *session, c *state.Command) error {
 	locks := &s.port.proxy.readLocks
 	holder, holds := locks.of(s)
@@ -125,7 +126,8 @@ func (r *readScope) readsLog(s *session) bool {
 }
 
 // end is the observer that learns from a response. A failed LOCK TABLES has released the session's
-// earlier locks too, and any error may have ended the transaction. The caller holds the session's mu.
+// earlier locks too, and any error may have ended the transaction. The caller holds the session's
+// mu.
 func (r *readScope) end(s *session, response protocol.Summary) {
 	failed := response.Code != 0
 	if failed && r.locking && !r.global {

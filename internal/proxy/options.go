@@ -63,7 +63,8 @@ type Options struct {
 	// call. A nonzero lag allows the server's data to be stale by up to that duration. If Fresh is
 	// nil, reads never wait.
 	Fresh func(ctx context.Context, lag time.Duration) error
-	// HasPendingDDL, if set, reports whether the log has a statement that the local server may not have applied.
+	// HasPendingDDL, if set, reports whether the log has a statement that the local server may not
+	// have applied.
 	HasPendingDDL func() bool
 	// HasSource, if set, reports whether the cluster replicates from another server, or has been
 	// superseded by one. That server acknowledges writes before Fresh can know of them.

@@ -27,8 +27,8 @@ func Local() Route { return Route{Kind: RouteLocal} }
 func Remote(addr string) Route { return Route{Kind: RouteRemote, Addr: addr} }
 
 // ToSource returns the route for use while the cluster replicates from an external server. It needs
-// Options.Source, and its sessions do not migrate. If addr is a comma-separated list, the first address
-// that responds is used.
+// Options.Source, and its sessions do not migrate. If addr is a comma-separated list, the first
+// address that responds is used.
 func ToSource(addr string) Route { return Route{Kind: RouteExternal, Addr: addr} }
 
 // isRemote reports whether the target is another member or an external server.

@@ -17,19 +17,22 @@ import (
 	"github.com/phxsql/phxsql/internal/proxy/protocol"
 )
 
-// While the cluster replicates from a source, the proxy relays its clients to that server. It terminates the client's
-// TLS, and connects to the source with the import's TLS. The source therefore sees the node's address and the node's
-// TLS, which can select another account or satisfy a requirement that the client does not meet. Each login and each
-// COM_CHANGE_USER must pass Source.Admit before the source gets it.
+// While the cluster replicates from a source, the proxy relays its clients to that server. It
+// terminates the client's TLS, and connects to the source with the import's TLS. The source
+// therefore sees the node's address and the node's TLS, which can select another account or satisfy
+// a requirement that the client does not meet. Each login and each COM_CHANGE_USER must pass
+// Source.Admit before the source gets it.
 //
-// Commands and responses are relayed unchanged. Compression is not offered, because it would hide COM_CHANGE_USER.
+// Commands and responses are relayed unchanged. Compression is not offered, because it would hide
+// COM_CHANGE_USER.
 
 // Source is the server of a RouteExternal.
 type Source interface {
-	// TLS returns the configuration for TLS to the source, on behalf of a client that uses TLS or not. The result is
-	// nil if the connection needs no TLS.
+	// TLS returns the configuration for TLS to the source, on behalf of a client that uses TLS or
+	// not. The result is nil if the connection needs no TLS.
 	TLS(secure bool) (*tls.Config, error)
-	// Admit returns an error unless the source may decide the login. A *wire.Error in its chain is sent to the client.
+	// Admit returns an error unless the source may decide the login. A *wire.Error in its chain is
+	// sent to the client.
 	Admit(ctx context.Context, login credential.RelayedLogin) error
 }
 
@@ -38,8 +41,8 @@ const admitTimeout = 5 * time.Second
 
 var errNotAdmitted = errors.New("the node cannot check the login against that server's accounts")
 
-// sourceRelay is the state of a session on a RouteExternal, whose own handshake stays in protocol.PhaseOpaque. The
-// session's mu guards it.
+// sourceRelay is the state of a session on a RouteExternal, whose own handshake stays in
+// protocol.PhaseOpaque. The session's mu guards it.
 type sourceRelay struct {
 	handshake protocol.Handshake
 	tap       tap
@@ -99,7 +102,8 @@ func (in *inbound) nextForSource(b []byte) (rest []byte, ok bool) {
 	return rest, true
 }
 
-// logInToSource handles the client's SSL request or its handshake response. It returns the client's further bytes.
+// logInToSource handles the client's SSL request or its handshake response. It returns the client's
+// further bytes.
 //
 // No other goroutine reads from the server connection meanwhile; see session.greet.
 func (in *inbound) logInToSource(packet, rest []byte) ([]byte, error) {
@@ -136,7 +140,8 @@ func (in *inbound) logInToSource(packet, rest []byte) ([]byte, error) {
 	return rest, s.relayAuthentication(packet)
 }
 
-// encryptToSource starts TLS with the source, if that is needed for the client that has sent this login.
+// encryptToSource starts TLS with the source, if that is needed for the client that has sent this
+// login.
 func (s *session) encryptToSource(h *protocol.Handshake, login []byte) error {
 	p := s.port.proxy
 	config, err := p.opt.Source.TLS(h.Secure)
@@ -225,7 +230,8 @@ func (s *session) relayAuthentication(packet []byte) error {
 	return nil
 }
 
-// relayCommand relays a client packet of the command phase. It returns false if the caller must stop reading.
+// relayCommand relays a client packet of the command phase. It returns false if the caller must
+// stop reading.
 func (in *inbound) relayCommand(packet []byte) bool {
 	s, payload := in.s, packet[wire.HeaderSize:]
 	s.mu.Lock()

@@ -42,8 +42,8 @@ func (t *tap) loggedIn(h *protocol.Handshake) {
 // giveUp stops parsing the session, and frees its state.
 func (t *tap) giveUp(reason string) { *t = tap{proxy: t.proxy, blind: reason} }
 
-// fromClient reads a packet before the server gets it. It returns true if the packet is known to continue a
-// command, such as the data of LOAD DATA LOCAL.
+// fromClient reads a packet before the server gets it. It returns true if the packet is known to
+// continue a command, such as the data of LOAD DATA LOCAL.
 func (t *tap) fromClient(packet []byte) (continues bool) {
 	switch payload := packet[wire.HeaderSize:]; {
 	case t.blind != "":

@@ -14,7 +14,8 @@ var mayWrite = regexp.MustCompile(`^(INSERT|REPLACE|UPDATE|DELETE|DROP TABLE|PRE
 // takesNamedLock matches the calls of GET_LOCK that the port sees, and refuses.
 var takesNamedLock = regexp.MustCompile(`GET_LOCK\('sd|take_lock`)
 
-// withoutWrite returns the given statement, or a query if the session's port would refuse the statement.
+// withoutWrite returns the given statement, or a query if the session's port would refuse the
+// statement.
 func (g *generator) withoutWrite(text string) string {
 	if g.port == readOnlyPort && (mayWrite.MatchString(text) || takesNamedLock.MatchString(text)) {
 		return g.expand(pick(g, sharedRows...))

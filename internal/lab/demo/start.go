@@ -321,7 +321,8 @@ func poll(ctx context.Context, each []*api.Client, cluster, unfinished bool) (ap
 	return last, fmt.Sprintf("%d of the nodes have not joined the cluster", blank)
 }
 
-// isStandby reports whether all members run as part of a standby cluster or an import, which has no master.
+// isStandby reports whether all members run as part of a standby cluster or an import, which has no
+// master.
 func isStandby(st api.Status) bool {
 	return st.HasSource() && !slices.ContainsFunc(st.Members, func(m api.MemberStatus) bool {
 		return m.State != api.StateFollower && m.State != api.StateWitness

@@ -152,8 +152,8 @@ func (a *Account) without(other *Account) []Grant {
 	return slices.DeleteFunc(slices.Clone(a.Grants), other.has)
 }
 
-// Equivalent reports whether the named accounts all exist, and differ in nothing but their hosts and
-// attributes.
+// Equivalent reports whether the named accounts all exist, and differ in nothing but their hosts
+// and attributes.
 func Equivalent(accounts []Account, names []Name) bool {
 	var first *Account
 	for _, name := range names {

@@ -6,7 +6,8 @@ import (
 )
 
 // A server does not mark a password that has outlived its lifetime, and the cluster's copy of that
-// password is younger. These queries list the accounts with a limited lifetime, and whether it has ended.
+// password is younger. These queries list the accounts with a limited lifetime, and whether it has
+// ended.
 const (
 	lifetime      = "COALESCE(password_lifetime, @@GLOBAL.default_password_lifetime)"
 	lifetimeQuery = "SELECT SQL_NO_CACHE user, host, password_last_changed + INTERVAL " + lifetime + " DAY < NOW() AS ended" +

@@ -26,11 +26,13 @@ var adoptedOptions = [][]string{
 }
 
 // definitionDefaults are the adoptedOptions whose defaults differ between releases and builds of
-// MySQL. The copied definitions do not depend on them, so they do not stop a copy into a cluster in use.
+// MySQL. The copied definitions do not depend on them, so they do not stop a copy into a cluster in
+// use.
 var definitionDefaults = []string{"character_set_server", "collation_server", "explicit_defaults_for_timestamp"}
 
 // IsDecisive reports whether applications can get other results, without an error, if the cluster
-// does not have the source's value of a setting. The setting's name is a key of the result of Settings.
+// does not have the source's value of a setting. The setting's name is a key of the result of
+// Settings.
 func IsDecisive(name, sourceValue string) bool {
 	if name == "init_connect" { // the cluster's can be the remedy for another finding
 		return sourceValue != ""

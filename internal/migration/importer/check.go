@@ -28,8 +28,8 @@ type Facts struct {
 	Try bool
 	// Configured holds the names of the mysqld options that an operator has set in the cluster.
 	Configured map[string]bool
-	// RequiresTLS is true if the cluster refuses clients without TLS. PortRequiresTLS, if set, asks a
-	// source that is a cluster whether it does.
+	// RequiresTLS is true if the cluster refuses clients without TLS. PortRequiresTLS, if set, asks
+	// a source that is a cluster whether it does.
 	RequiresTLS     bool
 	PortRequiresTLS func(context.Context) (bool, error)
 	// Findings are the results of checks that the cluster has run itself.

@@ -160,8 +160,8 @@ func (c *Clients) clusterRequiresTLS(ctx context.Context, creds login) (bool, er
 	return requires, nil
 }
 
-// logins reads the accounts that a user name can log in to. The name is sent in hexadecimal, because
-// it can be any bytes.
+// logins reads the accounts that a user name can log in to. The name is sent in hexadecimal,
+// because it can be any bytes.
 func (s *source) logins(ctx context.Context, user string) (found sourceLogins) {
 	rows, err := table.Strings(ctx, s.db, fmt.Sprintf(`SELECT SQL_NO_CACHE user, host, ssl_type, USER(), @@GLOBAL.require_secure_transport, (%s)
 		FROM mysql.user WHERE user = '' OR CAST(user AS BINARY) = X'%x' LIMIT 1000000`, isClusterQuery, user))

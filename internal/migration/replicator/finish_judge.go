@@ -68,7 +68,8 @@ func changedSettings(recorded map[string]uint32, source, cluster map[string]stri
 	return changed
 }
 
-// judgeOptions refuses the cut-over if a decisive setting differs, unless the operator has accepted that.
+// judgeOptions refuses the cut-over if a decisive setting differs, unless the operator has accepted
+// that.
 func judgeOptions(source, cluster map[string]string, accept []string) error {
 	var differ []string
 	for _, name := range slices.Sorted(maps.Keys(source)) {

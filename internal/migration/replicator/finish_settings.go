@@ -9,8 +9,8 @@ import (
 )
 
 // Before the copy, the import reports how the settings of the source and of the cluster differ. The
-// cut-over refuses while a decisive setting differs; see importer.IsDecisive. Of the other settings,
-// it reports only new differences, which result from later changes on the source.
+// cut-over refuses while a decisive setting differs; see importer.IsDecisive. Of the other
+// settings, it reports only new differences, which result from later changes on the source.
 
 // settingSums returns a checksum of each setting's value. Checksums are stored instead of the
 // values, because a value such as init_connect can be long.

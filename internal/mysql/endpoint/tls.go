@@ -64,8 +64,9 @@ func (e Endpoint) tlsConfig() (conf *tls.Config, err error) {
 	return conf, nil
 }
 
-// RelayTLS returns the TLS configuration for a session that is relayed to the server, or nil for plain
-// text. If TLS is off for the endpoint, a client that uses TLS itself still gets an encrypted connection.
+// RelayTLS returns the TLS configuration for a session that is relayed to the server, or nil for
+// plain text. If TLS is off for the endpoint, a client that uses TLS itself still gets an encrypted
+// connection.
 func (e Endpoint) RelayTLS(clientUsesTLS bool) (*tls.Config, error) {
 	conf, err := e.tlsConfig()
 	if conf == nil && err == nil && clientUsesTLS {

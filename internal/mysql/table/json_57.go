@@ -16,9 +16,9 @@ const storageSizeVersion = 50722
 // To save time, the expression returns no type codes for a document whose text alone gives the
 // right types. It assumes this if JSON_STORAGE_SIZE is the same for the stored document and for its
 // text. That test can miss a DECIMAL that has the size of a DOUBLE, so a document with a fraction
-// always gets type codes if it has up to 2,048 bytes, or if parsing its text would change that text,
-// as with 19.90. The test also cannot tell signed from unsigned integers, so integers never get a
-// type code.
+// always gets type codes if it has up to 2,048 bytes, or if parsing its text would change that
+// text, as with 19.90. The test also cannot tell signed from unsigned integers, so integers never
+// get a type code.
 func jsonTypes57(name string, version int) string {
 	parts := []string{typeCode(name, scalarTypes)}
 	for _, path := range descendantPaths {

@@ -47,7 +47,8 @@ func ParseGreeting(p []byte) (Greeting, bool) {
 	return g, !c.Bad
 }
 
-// ClearCapabilities clears capability flags in the payload of a greeting that ParseGreeting accepts.
+// ClearCapabilities clears capability flags in the payload of a greeting that ParseGreeting
+// accepts.
 func ClearCapabilities(greeting []byte, flags uint32) {
 	le := binary.LittleEndian
 	low := greeting[bytes.IndexByte(greeting, 0)+1+4+noncePart+1:]

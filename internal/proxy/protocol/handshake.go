@@ -257,8 +257,9 @@ func (h *Handshake) TLSStarted(toServer bool) {
 	}
 }
 
-// ServerTLSStarted records that TLS has started with the server, before the login of a client without
-// TLS. The server then expects a cleartext password, which the proxy decrypts with the given key.
+// ServerTLSStarted records that TLS has started with the server, before the login of a client
+// without TLS. The server then expects a cleartext password, which the proxy decrypts with the
+// given key.
 func (h *Handshake) ServerTLSStarted(key KeySource) {
 	h.serverTLS, h.Key = true, key
 	h.auth.shift-- // the client has not sent the SSL request

@@ -16,8 +16,8 @@ const (
 	// UsesDefinitions is for a statement that locks no rows and may take no snapshot, such as SHOW,
 	// USE, or a query of information_schema.
 	UsesDefinitions
-	// UsesSnapshot is for a query of a table that locks no rows. It takes no snapshot if the optimizer
-	// finds that it need not read the table, as with LIMIT 0.
+	// UsesSnapshot is for a query of a table that locks no rows. It takes no snapshot if the
+	// optimizer finds that it need not read the table, as with LIMIT 0.
 	UsesSnapshot
 	// ShowsSnapshot is for such a query if it can return a row only by reading its table.
 	ShowsSnapshot

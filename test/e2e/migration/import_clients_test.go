@@ -42,8 +42,8 @@ func (m importFixture) logsIn(user, address, tlsMode, want string) {
 	}
 }
 
-// checkRelayedLogins checks that sessions reach the source with TLS, and that neither the node's TLS
-// nor its address admits a client that the source would refuse.
+// checkRelayedLogins checks that sessions reach the source with TLS, and that neither the node's
+// TLS nor its address admits a client that the source would refuse.
 func (m importFixture) checkRelayedLogins() {
 	m.t.Helper()
 	const (
