@@ -90,6 +90,9 @@ func loginHint(err error) string {
 	if wire.HasCode(err, wire.CodeAccessDenied) {
 		return "the password comes from --password-file, from $" + PasswordVariable + ", or from a prompt"
 	}
+	if endpoint.HasOtherCA(err) {
+		return endpoint.OtherCAHint
+	}
 	return "specify it as --source USER@HOST:PORT; this machine and all members must reach it"
 }
 

@@ -137,7 +137,11 @@ func namedPins(ctx context.Context, st State, fingerprints []string) (string, er
 }
 
 func sourceRefuses(err error) error {
-	return api.Refused(problem.SourceRefuses, err.Error(), remedy.Of(problem.SourceRefuses, remedy.English)).Because(err)
+	hint := remedy.Of(problem.SourceRefuses, remedy.English)
+	if endpoint.HasOtherCA(err) {
+		hint = endpoint.OtherCAHint
+	}
+	return api.Refused(problem.SourceRefuses, err.Error(), hint).Because(err)
 }
 
 // trustHint returns the remedy if an error means that the source's TLS is not accepted, or "".

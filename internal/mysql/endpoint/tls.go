@@ -2,6 +2,7 @@ package endpoint
 
 import (
 	"crypto/tls"
+	"crypto/x509"
 	"errors"
 	"fmt"
 	"net"
@@ -38,6 +39,16 @@ func (m TLSMode) Check() error {
 func LacksTLS(err error) bool {
 	return errors.Is(err, client.ErrNoTLS) || errors.Is(err, mysql.ErrNoTLS)
 }
+
+// HasOtherCA reports whether a connection has failed because no trusted CA has issued the server's
+// certificate.
+func HasOtherCA(err error) bool {
+	_, unknown := errors.AsType[x509.UnknownAuthorityError](err)
+	return unknown
+}
+
+// OtherCAHint is the remedy for HasOtherCA.
+const OtherCAHint = "specify the source server's CA with --tls-ca: the ca.pem in its data directory, or the output of 'phxsql ca' for a cluster"
 
 // tlsConfig returns the TLS configuration, or nil if TLS is off.
 func (e Endpoint) tlsConfig() (conf *tls.Config, err error) {

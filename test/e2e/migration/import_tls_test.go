@@ -76,7 +76,9 @@ func TestImportNoticesAnotherCertificate(t *testing.T) {
 	m.logsIn("anywhere", "10.1.2.3", "false", "does not offer TLS")
 	m.refused("add --tls false", "import", "--source", from, "--check")
 
-	for _, name := range []string{"ca.pem", "server-cert.pem", "server-key.pem"} { // the server generates new ones
+	formerCA := filepath.Join(source.dataDir(), "former-ca.pem")
+	fixture.NoError(t, os.Rename(filepath.Join(source.dataDir(), "ca.pem"), formerCA))
+	for _, name := range []string{"server-cert.pem", "server-key.pem"} { // the server generates new ones
 		fixture.NoError(t, os.Remove(filepath.Join(source.dataDir(), name)))
 	}
 	source.start()
@@ -87,6 +89,8 @@ func TestImportNoticesAnotherCertificate(t *testing.T) {
 	m.logsIn("anywhere", "10.1.2.3", "skip-verify", "certificate has changed")
 	m.refused("not "+first, "import", "trust", first)
 	m.refused("certificate", "import", "trust", "--tls", "true")
+	m.refused("specify the source server's CA", "import", "trust", "--tls-ca", formerCA)
+	m.refused("specify the source server's CA", "import", "--source", from, "--tls-ca", formerCA, "--check")
 	m.run("import", "trust", second)
 	m.agrees(allRows)
 
