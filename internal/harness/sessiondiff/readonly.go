@@ -11,8 +11,8 @@ func GenerateReadOnly(seed uint64, skip *regexp.Regexp) Session {
 var mayWrite = regexp.MustCompile(`^(INSERT|REPLACE|UPDATE|DELETE|DROP TABLE|PREPARE|EXECUTE|START TRANSACTION READ WRITE)|` +
 	`FOR (UPDATE|SHARE)|draw|commits|writer_`)
 
-// takesNamedLock matches the calls of GET_LOCK that the port sees, and refuses.
-var takesNamedLock = regexp.MustCompile(`GET_LOCK\('sd|take_lock`)
+// takesNamedLock matches the calls of GET_LOCK, which the port refuses.
+var takesNamedLock = regexp.MustCompile(`GET_LOCK\('sd|take_lock|hidden_lock`)
 
 // withoutWrite returns the given statement, or a query if the session's port would refuse the
 // statement.

@@ -348,7 +348,7 @@ func (c *Command) ConfirmRelease(r *protocol.Response) {
 }
 
 // TakesNamedLock reports whether a query or a prepared statement is known to call GET_LOCK, either
-// itself or in a procedure. It does not look into dynamic SQL.
+// itself or in a stored routine. Of dynamic SQL, it sees only a PREPARE of a literal.
 func (c *Command) TakesNamedLock(programs Programs) bool {
 	if code := c.Code(); code != wire.ComQuery && code != wire.ComStmtExecute {
 		return false
@@ -356,19 +356,24 @@ func (c *Command) TakesNamedLock(programs Programs) bool {
 	takes := func(e statement.Effects) bool {
 		return e&(statement.TakesLocks|statement.RunsDynamicSQL) == statement.TakesLocks
 	}
-	calls := false
-	for i := range c.Analysis.Statements {
-		switch st := &c.Analysis.Statements[i]; {
-		case st.LocksInstance, st.UnlocksInstance: // these can be calls of the node's own procedures
+	statements := c.Analysis.Statements
+	if c.Analysis.Kind() == statement.Prepare && statements[0].Source.Kind == sqltext.String {
+		statements = c.analyze(new(statement.Analysis), statements[0].Source.Value, false).Statements
+	}
+	backup := false // the statements for the backup lock are calls of the node's own procedures
+	for i := range statements {
+		switch st := &statements[i]; {
+		case st.LocksInstance, st.UnlocksInstance:
+			backup = true
 		case st.Lock != nil && st.Lock.Action == statement.Acquire, takes(st.Effects):
 			return true
-		case st.Kind == statement.Call:
-			calls = true
 		}
 	}
-	if !calls {
+	if effects, _ := programs.Effects(c.Analysis.Names); backup || !takes(effects) {
 		return false
 	}
-	effects, _ := programs.Effects(c.Analysis.Names)
-	return takes(effects)
+	// The effect can also be that of a trigger, or of a routine that has the name of a column.
+	used := statement.WritesOf(c.Text, c.Mode)
+	called, _ := programs.Effects(used.Names)
+	return used.Calls || called&statement.NeedsMaster != 0
 }

@@ -12,6 +12,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/phxsql/phxsql/internal/harness/testenv"
 	"github.com/phxsql/phxsql/internal/lab/drill"
 	"github.com/phxsql/phxsql/test/e2e/fixture"
 )
@@ -24,6 +25,7 @@ func TestFreshReads(t *testing.T) {
 	snapshotsOfBatchedFollower(t, c)
 	dumpsBesideWrites(t, c)
 	loginsSeeAccountChanges(t, c)
+	namedLocksAreRefused(t, c)
 	freshReads(t, c, fixture.Size(2, 5))
 	noStaleAnswer(fixture.Timeout(t, 5*time.Minute), t, c)
 }
@@ -78,6 +80,37 @@ func loginsSeeAccountChanges(t *testing.T, c *drill.Cluster) {
 		db := fixture.OpenAs(t, fixture.OtherNode(c, master).RO, "changing", fmt.Sprintf("password-%d", i))
 		if _, err := db.ExecContext(ctx, "SELECT COUNT(*) FROM dumped.t"); err == nil {
 			t.Errorf("round %d: the former password was accepted", i)
+		}
+	}
+}
+
+// namedLocksAreRefused takes a named lock on a follower in each way, and runs similar statements
+// that take none.
+func namedLocksAreRefused(t *testing.T, c *drill.Cluster) {
+	t.Helper()
+	ctx := fixture.Timeout(t, time.Minute)
+	fixture.NoError(t, c.Exec(ctx, "CREATE DATABASE named", "CREATE TABLE named.t (takes INT PRIMARY KEY)",
+		"CREATE TRIGGER named.locks BEFORE INSERT ON named.t FOR EACH ROW DO GET_LOCK('a', 0)",
+		"CREATE PROCEDURE named.take() DO GET_LOCK('a', 0)", "CREATE FUNCTION named.takes() RETURNS INT NO SQL RETURN GET_LOCK('a', 0)"))
+	conn, err := fixture.OpenAs(t, fixture.OtherNode(c, fixture.Master(t, c, ctx)).RO, c.User, c.Password).Conn(ctx)
+	fixture.NoError(t, err)
+	defer conn.Close()
+	refuses := func(query string, args ...any) bool {
+		_, err := conn.ExecContext(ctx, query, args...)
+		if err != nil && !strings.Contains(err.Error(), "excludes only the sessions of this node") {
+			t.Fatalf("%s: %v", query, err)
+		}
+		return err != nil
+	}
+	testenv.Eventually(t, "the follower knows the function", func() bool { return refuses("SELECT named.takes()") })
+	for _, query := range []string{"SELECT takes FROM named.t", "LOCK INSTANCE FOR BACKUP", "UNLOCK INSTANCE", "PREPARE s FROM 'DO 1'"} {
+		if refuses(query) {
+			t.Errorf("%s was refused", query)
+		}
+	}
+	for query, args := range map[string][]any{"CALL named.take()": nil, "PREPARE s FROM 'DO GET_LOCK(1, 0)'": nil, "DO GET_LOCK(?, 0)": {"a"}} {
+		if !refuses(query, args...) {
+			t.Errorf("%s was accepted", query)
 		}
 	}
 }
