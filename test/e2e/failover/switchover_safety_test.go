@@ -40,6 +40,9 @@ func TestSwitchoverDecidesBeforeItHarms(t *testing.T) {
 			test(operatorScene{t, ctx, c, master, fixture.OtherNode(c, master)})
 		})
 	}
+	t.Run("many sessions", func(t *testing.T) {
+		capacityCell{sessions: 150, mix: defaultMix, fault: "switchover", load: "idle"}.run(t, c)
+	})
 	run("preview", operatorScene.checkPreview)
 	run("long operation", operatorScene.checkLongOperation)
 	run("accepted", operatorScene.checkAccepted)
