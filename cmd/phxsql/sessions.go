@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"io"
@@ -43,7 +44,27 @@ the session could not log in to another master.`,
 		}
 		return api.EndSession.Call(ctx, c, api.EndSessionRequest{Server: member, ID: id, By: c.By})
 	}, renderEnded)
-	return collection("session", "List and end client sessions", list, end)
+	return collection("session", "List and end client sessions", list, end, interruptedCommand(io.out))
+}
+
+func interruptedCommand(out io.Writer) *cobra.Command {
+	var query api.HarmQuery
+	cmd := apiCommand(&cobra.Command{
+		Use:   "interrupted",
+		Short: "List the sessions that were recently closed or rolled back",
+		Long: `List the client sessions that a change of master or a planned operation has closed or rolled back,
+with the reason. Each node remembers its last 5,000 until it restarts. A session appears once, with
+its latest interruption.`,
+		Example: `  phxsql session interrupted --last 10m`,
+		Args:    noArgs,
+	}, out, func(ctx context.Context, c *api.Client, _ []string) (api.Harm, error) {
+		return api.ListInterruptedSessions.Call(ctx, c, query)
+	}, func(w io.Writer, harm api.Harm) error {
+		_, err := fmt.Fprint(w, cmp.Or(harm.DescribeHistory(), "no session was interrupted\n"))
+		return err
+	})
+	cmd.Flags().DurationVar(&query.Last, "last", time.Hour, "how far to look back")
+	return cmd
 }
 
 func renderEnded(w io.Writer, res api.EndSessionResult) error {

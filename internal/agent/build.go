@@ -379,7 +379,7 @@ func (a *Agent) appliedThrough() paxos.Instance {
 
 // buildControlLoop builds the loop that decides on the server's role.
 func (a *Agent) buildControlLoop(g *gates) {
-	a.backlog, a.progress = newBacklogMonitor(a), newProgress(a.journal, a.db, a.peers)
+	a.backlog, a.progress = newBacklogMonitor(a), newProgress(a.journal, a.db, a.peers, a.claims.ExpectSwitchover)
 	unproved := a.needsVerification()
 	a.loop = control.New(control.Options{
 		Self: a.cfg.Node.ID, Consensus: consensusAdapter{a.group}, Journal: a.journal, Server: a.db, Tail: a.tail, Gate: g, Restorer: a.rebuild,

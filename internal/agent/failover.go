@@ -53,16 +53,17 @@ func (a *Agent) describeOutage() string {
 }
 
 // leaderIsPromoting reports whether the leader is reachable, and prepares its running server to become the master.
+// That includes its recovery phase.
 func (a *Agent) leaderIsPromoting() bool {
 	s := a.loop.Last()
 	if s == nil {
 		return false
 	}
 	if s.View.Lead.Self {
-		return s.State() == api.StatePromoting
+		return s.State() == api.StatePromoting || a.proxy.Recovering()
 	}
 	leader, alive := a.peers.Alive(s.View.Lead.Leader)
-	return alive && leader.Member.State == api.StatePromoting
+	return alive && (leader.Member.State == api.StatePromoting || leader.Recovering)
 }
 
 // outageOf describes the current outage as seen by this node.

@@ -34,7 +34,7 @@ func (a *Agent) announcement() (peers.Announcement, bool) {
 		SystemTimeZone: a.systemTimeZone(), Unresponsive: s.Unresponsive,
 		BackupKey: &a.cfg.Backup.PublicKey, BackupMember: a.backups.named(),
 		BackupLocation: new(peers.BackupLocation(a.backups.Used())), BackupAbility: a.backups.announcedAbility(),
-		Alerts: a.alerts.Announced(),
+		Alerts: a.alerts.Announced(), Recovering: a.proxy.Recovering(),
 	}, true
 }
 

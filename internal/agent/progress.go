@@ -20,16 +20,18 @@ type progress struct {
 	journal journalAdapter
 	db      *localServer
 	peers   *peers.Peers
+	asked   func() // each switchover asks its target, so this announces one
 }
 
-func newProgress(j journalAdapter, db *localServer, others *peers.Peers) *progress {
-	p := &progress{j, db, others}
+func newProgress(j journalAdapter, db *localServer, others *peers.Peers, asked func()) *progress {
+	p := &progress{j, db, others, asked}
 	callApplied.Handle(others, p.onApplied)
 	return p
 }
 
 // onApplied responds once the local server has applied the log through the requested position.
 func (p *progress) onApplied(ctx context.Context, _ paxos.NodeID, req appliedRequest) (peers.Nothing, error) {
+	p.asked()
 	if err := p.journal.Wait(ctx, req.Through); err != nil {
 		return peers.Nothing{}, err
 	}

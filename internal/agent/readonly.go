@@ -14,6 +14,7 @@ import (
 	"github.com/phxsql/phxsql/internal/cluster/settings"
 	"github.com/phxsql/phxsql/internal/migration/replicator"
 	"github.com/phxsql/phxsql/internal/migration/standbys"
+	"github.com/phxsql/phxsql/internal/platform/display"
 	"github.com/phxsql/phxsql/internal/platform/problem"
 	"github.com/phxsql/phxsql/internal/platform/retry"
 	"github.com/phxsql/phxsql/internal/replication/journal"
@@ -141,7 +142,7 @@ func (m *readOnlyMode) await(ctx context.Context, on bool, began time.Time) erro
 			return peers.LeaderMoved()
 		case time.Now().After(until) && on && m.fencing.awaitsRollback.Load():
 			return api.Unavailable(problem.NoMaster, strings.TrimSpace("the mode is stored, but writes continue until an ended statement is rolled back\n"+
-				m.sessions.HarmedHere(began).DescribeHarm()), "repeat the command to wait for the rollback")
+				display.Clip(m.sessions.HarmedHere(began).DescribeHarm(), 4<<10)), "repeat the command to wait for the rollback")
 		case time.Now().After(until):
 			return api.Unavailable(problem.NoMaster, "the mode is stored, but no master has applied it yet",
 				"see the problems in 'phxsql status', and repeat the command")

@@ -48,7 +48,7 @@ func (p *Proxy) explainLoss(c ServerConnection) Loss {
 // limitAttempts is the stage that refuses a statement under which too many servers have been lost.
 func (d *dispatcher) limitAttempts() result {
 	if code := d.payload[0]; d.lostServers.Load() >= maxLostServers && (code == wire.ComStmtPrepare || d.isInterruptible()) {
-		d.s.recordRollback()
+		d.s.stages.replay.loseStatement(d.s, state.ReplayRepeated)
 		return refuse(&state.RolledBack)
 	}
 	return next()

@@ -1,12 +1,14 @@
 package proxy
 
 import (
+	"cmp"
 	"context"
 	"encoding/binary"
 	"errors"
 	"slices"
 	"time"
 
+	"github.com/phxsql/phxsql/internal/proxy/order"
 	"github.com/phxsql/phxsql/internal/proxy/protocol"
 	"github.com/phxsql/phxsql/internal/proxy/state"
 )
@@ -17,6 +19,8 @@ import (
 // claim is what a session has to claim. The session's mu guards it.
 type claim struct {
 	locks, transaction bool
+	began              time.Time     // see order.Claim
+	ticket             *order.Ticket // set from the first attempt to connect until the end of the claim
 	// These fields identify the connection that has held them. The position is 0 if nothing may be claimed.
 	position    uint64
 	connection  uint32
@@ -27,19 +31,71 @@ type claim struct {
 
 func (c claim) pending() bool { return c.locks || c.transaction }
 
+// queueClaim gives the session a ticket and returns it, or returns nil if the session has nothing to claim.
+func (m *migration) queueClaim() *order.Ticket {
+	m.s.mu.Lock()
+	defer m.s.mu.Unlock()
+	c := &m.claim
+	c.leaveQueue()
+	if !c.pending() || c.position == 0 || m.s.ending != nil {
+		return nil
+	}
+	queued := order.Claim{Locks: c.locks}
+	if c.transaction {
+		queued.Began = c.began
+	}
+	c.ticket = m.s.port.claims.Enter(queued)
+	return c.ticket
+}
+
+func (c *claim) leaveQueue() {
+	if c.ticket != nil {
+		c.ticket.Leave()
+		c.ticket = nil
+	}
+}
+
+// hasMissedPhase reports whether another session's claim has shown that this one is late.
+func (m *migration) hasMissedPhase() bool {
+	m.s.mu.Lock()
+	defer m.s.mu.Unlock()
+	return m.claim.pending() && m.claim.position != 0 && m.claim.position < m.s.port.proxy.replays.missedEpoch.Load()
+}
+
+// dropLateClaim spares the master the login of a session that has missed the phase, because the other clients are
+// waiting. It returns an Obstacle if the session must end. The caller has acquired the dispatcher.
+func (m *migration) dropLateClaim() error {
+	s, st := m.s, &m.s.dispatcher.state
+	if !m.hasMissedPhase() {
+		return nil
+	}
+	s.mu.Lock()
+	m.claim.leaveQueue()
+	m.claim.position = 0
+	interrupted := s.interruption() != nil // its transaction may have committed
+	if !interrupted {
+		m.priority = undecided
+	}
+	s.mu.Unlock()
+	if !interrupted && st.HasLiveTransaction() {
+		s.stages.replay.giveUp(s, state.ReplayLate)
+	}
+	if st.HasNamedLocks() {
+		return st.LockLost(lateForLocks)
+	}
+	return nil
+}
+
 // claimInterval is how often AwaitClaims checks the sessions.
 const claimInterval = 2 * time.Millisecond
 
 // AwaitClaims returns when no session of this node has a claim from before the given epoch, or when ctx ends.
 func (p *Proxy) AwaitClaims(ctx context.Context, epoch uint64) {
-	p.awaitSessions(ctx.Done(), func(s *session) bool { return s.hurryClaim(epoch).pending() })
-}
-
-// awaitSessions returns when each session has once been found not to be pending, or when the channel is closed.
-func (p *Proxy) awaitSessions(canceled <-chan struct{}, pending func(*session) bool) {
-	for sessions := p.rw.all(); ; {
-		sessions = slices.DeleteFunc(sessions, func(s *session) bool { return !pending(s) })
-		if len(sessions) == 0 || !await(nil, canceled, claimInterval) {
+	done := func(s *session) bool { return !s.hurryClaim(epoch).pending() }
+	for sessions := slices.DeleteFunc(p.rw.all(), done); len(sessions) > 0; {
+		if done(sessions[0]) {
+			sessions = sessions[1:]
+		} else if !await(nil, ctx.Done(), claimInterval) {
 			return
 		}
 	}
@@ -83,36 +139,56 @@ func (m *migration) restoreAndClaim() error {
 	m.claim.transaction = replay != nil && !s.stages.replay.transcript.Empty()
 	claims := m.claim.pending()
 	s.mu.Unlock()
-	var epoch uint64
+	var in claimPhase
 	if claims {
 		var err error
-		if epoch, err = m.beginClaim(); err != nil {
+		if in, err = m.beginClaim(); err != nil {
 			return m.restoreUnclaimed(err)
 		}
 	}
-	if replay == nil {
-		return m.restoreWithLocks(m.restoreWithoutReplay, epoch, true)
+	if replay != nil && claims && s.stages.replay.transcript.TooSlow(in.patience) {
+		s.stages.replay.giveUp(s, state.ReplayLimit)
+		replay = nil
 	}
-	if err := m.restoreWithLocks(replay.Restore, epoch, false); err != nil {
+	if replay == nil {
+		return m.restoreWithLocks(m.restoreWithoutReplay, in, true)
+	}
+	if err := m.restoreWithLocks(replay.Restore, in, false); err != nil {
+		if o, ok := errors.AsType[*state.Obstacle](err); ok && o.Reason == state.Lock {
+			return err
+		}
 		s.stages.replay.giveUp(s, state.ReplayLate) // any other cause recurs on the next connection, and ends the session
 		return errClaimFailed
 	}
-	return s.stages.replay.run(s, replay, epoch)
+	return s.stages.replay.run(s, replay, in)
+}
+
+// claimPhase is the recovery phase as a claim sees it. The epoch is 0 if the session needs no claim.
+type claimPhase struct {
+	epoch    uint64
+	patience time.Duration // see phaseLimits
+	ticket   *order.Ticket
 }
 
 // restoreWithLocks restores the session and its named locks. The master confirms those at once, so that they do not
 // depend on the replay that may follow.
-func (m *migration) restoreWithLocks(restore func(state.Conn) error, epoch uint64, finishes bool) error {
-	d := &m.s.dispatcher
+func (m *migration) restoreWithLocks(restore func(state.Conn) error, in claimPhase, finishes bool) error {
+	s, d := m.s, &m.s.dispatcher
 	err := restore(d)
+	if err == nil && in.ticket != nil {
+		in.ticket.Restored(time.Since(s.connected))
+	}
 	if !d.state.HasNamedLocks() {
+		if err == nil && finishes {
+			_ = d.stepClaim(in.epoch, true) // nothing depends on the phase any longer
+		}
 		return err
 	}
 	if err == nil {
 		err = m.reclaimLocks()
 	}
-	if err == nil {
-		err = d.stepClaim(epoch, finishes)
+	if !errors.Is(err, state.ReplayLate) { // the end of the phase also kills statements, which then fail with other errors
+		err = cmp.Or(d.stepClaim(in.epoch, finishes), err)
 	}
 	if errors.Is(err, state.ReplayLate) {
 		return d.state.LockLost(lateForLocks)
@@ -120,7 +196,7 @@ func (m *migration) restoreWithLocks(restore func(state.Conn) error, epoch uint6
 	return err
 }
 
-const lateForLocks = "other sessions may have had it since"
+const lateForLocks = "it has missed the recovery phase, so other sessions may have had the lock since"
 
 // restoreUnclaimed continues after a claim could not begin.
 func (m *migration) restoreUnclaimed(err error) error {
@@ -136,28 +212,43 @@ func (m *migration) restoreUnclaimed(err error) error {
 	return m.restoreWithoutReplay(d)
 }
 
-// beginClaim begins the claim in the only epoch in which the session can make it, and returns that epoch.
-func (m *migration) beginClaim() (uint64, error) {
-	s := m.s
+// beginClaim begins the claim in the only epoch in which the session can make it.
+func (m *migration) beginClaim() (in claimPhase, err error) {
+	s, p := m.s, m.s.port.proxy
 	s.mu.Lock()
 	c := m.claim
 	killed := s.kill.mayHaveEnded(m.since.Sub(started)) || (s.interruption() != nil && s.kill.suspects(s.dispatcher.current.arrivedAt))
 	s.mu.Unlock()
 	switch {
-	case !s.port.proxy.supportsClaims():
-		return 0, state.ReplayOff
+	case !p.supportsClaims():
+		return in, state.ReplayOff
 	case killed:
-		return 0, state.ReplayInterrupted
+		return in, state.ReplayInterrupted
 	case c.position == 0:
-		return 0, state.ReplayLate
+		return in, state.ReplayLate
 	}
-	ctx, cancel := s.context(s.port.proxy.opt.RecoveryTime)
+	if in.epoch = m.nextEpoch(c); in.epoch == 0 {
+		return in, state.ReplayLate
+	}
+	planned, err := s.dispatcher.askMaster(in.epoch, false)
+	patience, longest := p.phaseLimits(planned)
+	in.patience, in.ticket = patience, cmp.Or(c.ticket, s.port.claims.Enter(order.Claim{}))
+	if planned { // the master ends a claim that is stuck
+		_ = s.dispatcher.server.SetDeadline(time.Now().Add(longest + p.opt.LoginLimit))
+	}
+	return in, err
+}
+
+// nextEpoch returns the epoch that follows the claim's own, or 0 if there is none in which it can be made.
+func (m *migration) nextEpoch(c claim) uint64 {
+	recovery := m.s.port.proxy.opt.Recovery
+	ctx, cancel := m.s.context(m.lookupTime())
 	defer cancel()
-	epoch, err := s.port.proxy.opt.Recovery.Successor(ctx, c.position, c.connection)
-	if err != nil {
-		return 0, state.ReplayLate
+	epoch, err := recovery.Successor(ctx, c.position, c.connection)
+	if epoch == 0 && err == nil && m.s.readLog() == nil { // a master has accepted the login, so its epoch is in the log
+		epoch, _ = recovery.Successor(ctx, c.position, c.connection)
 	}
-	return epoch, s.dispatcher.stepClaim(epoch, false)
+	return epoch
 }
 
 func (p *Proxy) supportsClaims() bool { return p.opt.Recovery != nil }
@@ -185,21 +276,36 @@ func (d *dispatcher) stepClaim(epoch uint64, finished bool) error {
 	if epoch == 0 {
 		return nil
 	}
-	if !d.s.viaMember {
-		if !d.s.stepClaim(epoch, finished) {
-			return state.ReplayLate
-		}
-		return nil
-	}
-	payload := binary.BigEndian.AppendUint64([]byte{protocol.ComClaim, 0}, epoch)
-	if finished {
-		payload[1] = 1
-	}
-	r, err := d.roundTrip(payload, nil)
-	if err == nil && r.Err != nil {
-		return state.ReplayLate
-	}
+	_, err := d.askMaster(epoch, finished)
 	return err
+}
+
+// askMaster is like stepClaim, and also returns whether the change of master is a planned one.
+func (d *dispatcher) askMaster(epoch uint64, finished bool) (planned bool, err error) {
+	s, p := d.s, d.s.port.proxy
+	reached := p.epoch.Load() // a position within the master's epoch
+	if s.viaMember {
+		payload := binary.BigEndian.AppendUint64([]byte{protocol.ComClaim, 0}, epoch)
+		if finished {
+			payload[1] = 1
+		}
+		r, err := d.roundTrip(payload, nil)
+		switch {
+		case err == nil && r.Err == nil:
+			return r.Result.InsertID == 1, nil
+		case err != nil && !errors.Is(err, state.ReplayLate):
+			return false, err
+		}
+		s.mu.Lock()
+		reached, _ = s.masterPosition()
+		s.mu.Unlock()
+	} else if phase := s.stepClaim(epoch, finished); phase != nil {
+		return phase.planned, nil
+	}
+	if reached >= epoch { // otherwise the session has reached an earlier master, and the phase may be yet to come
+		p.replays.missedEpoch.Store(max(epoch, p.replays.missedEpoch.Load()))
+	}
+	return false, state.ReplayLate
 }
 
 // interruptedCommand returns the command that the old server has not answered, or nil.

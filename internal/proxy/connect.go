@@ -19,7 +19,8 @@ import (
 // connect connects the session to the server that its port currently routes to, and returns the
 // server's first bytes. If there is no route or the server is unreachable, a session of the
 // read-write port waits; see connecting.timeLeft. To the client, a failover therefore looks like
-// a slow connection attempt. The second result is false if the session has ended.
+// a slow connection attempt. The second result is false if the session has ended, or has missed the
+// recovery phase.
 func (s *session) connect() ([]byte, bool) {
 	hold := s.port.proxy.limits.Load().hold
 	if s.inbound.trusted && !s.awaitHeader(s.port.proxy.opt.LoginLimit) {
@@ -37,7 +38,7 @@ func (s *session) connect() ([]byte, bool) {
 	turn := s.beginConnecting(hold)
 	defer turn.end()
 	backoff := retry.Backoff{Min: minRetryDelay, Max: maxRetryDelay}
-	for {
+	for turn.awaitTurn() {
 		w := s.port.routeFor(s.forwarded())
 		if w.route.Kind == RouteNone && s.admittedDuringDrain(turn.began) {
 			w.route, w.admitted = Local(), true
@@ -72,6 +73,7 @@ func (s *session) connect() ([]byte, bool) {
 			return nil, false
 		}
 	}
+	return nil, false
 }
 
 // refuse ends a session that could not be connected to a server, and reports err to the client.

@@ -249,7 +249,7 @@ func (d *dispatcher) refuse(e *wire.Error, seq byte) error {
 	} else if err := d.command.Refuse(d, e, d.s.port.proxy.opt.Programs); err != nil {
 		return err
 	}
-	return d.respond(wire.AppendError(nil, seq, *e))
+	return d.respond(wire.AppendError(nil, seq, d.s.stages.replay.explain(d.s, e)))
 }
 
 // Do implements state.Conn.

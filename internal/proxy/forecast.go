@@ -87,6 +87,7 @@ func (x *prospect) examine(ctx context.Context) {
 	s := x.s
 	s.mu.Lock()
 	defer s.mu.Unlock()
+	s.waitUntil(ctx, func() bool { return !s.runsOwnQuery() })
 	switch {
 	case s.ending != nil || s.migration.stage != attached || s.handshake.Phase < protocol.PhaseCommand,
 		s.role == roleForwarded || s.role == roleLink, // the client's node examines it
@@ -102,6 +103,11 @@ func (x *prospect) examine(ctx context.Context) {
 		x.harm = x.atPromotion()
 	}
 	x.harm.Client = s.describeClient()
+}
+
+// runsOwnQuery reports whether the proxy is using an idle client's connection. The caller holds mu.
+func (s *session) runsOwnQuery() bool {
+	return s.dispatcher.busy && s.migration.stage == attached && !s.needsServer() && !s.conversation.ClientBusy()
 }
 
 // interruptedReader is the harm of a reader of the binary log whose node leaves.
@@ -127,7 +133,7 @@ func (x *prospect) unfinishedWork() string {
 		return ""
 	case d.inTransaction():
 		return whyTransaction
-	case d.working() || x.s.dispatcher.busy:
+	case d.working() || x.s.needsServer():
 		return whyStatement
 	}
 	return ""
@@ -246,10 +252,16 @@ func (m *migration) foreseeEviction(ctx context.Context) Harm {
 	if err := st.ForeseePrograms(ctx, s.port.proxy.opt.Programs); err != nil || !st.HasLiveTransaction() || st.HasEmptyTransaction() {
 		return closedFor(err)
 	}
-	if replay, why := s.stages.replay.consider(s); replay == nil && st.HasTemporaryTables() {
-		return closedFor(st.Holds())
-	} else if replay == nil {
-		return Harm{Reason: whyTransaction + ", which cannot be replayed (" + string(why) + ")"}
+	replay, why := s.stages.replay.consider(s)
+	transcript := &s.stages.replay.transcript
+	if patience, _ := s.port.proxy.phaseLimits(true); replay != nil && transcript.TooSlow(patience) {
+		replay, why = nil, state.ReplayLimit
 	}
-	return Harm{Uncertain: true, Reason: whyTransaction + ", which would be replayed unless its data has changed"}
+	switch {
+	case replay != nil:
+		return Harm{Uncertain: true, Reason: whyTransaction + ", which would be replayed unless its data has changed"}
+	case st.HasTemporaryTables():
+		return closedFor(st.Holds())
+	}
+	return Harm{Reason: whyTransaction + ", which cannot be replayed " + transcript.Loss(why).String()}
 }

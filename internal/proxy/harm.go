@@ -9,7 +9,7 @@ import (
 )
 
 // maxHarms is the number of harmed sessions that a node remembers. At the limit, the oldest is forgotten.
-const maxHarms = 1000
+const maxHarms = 5000
 
 // Harm describes a session of this node's client that has not survived a change of master or a Dismissal intact.
 type Harm struct {
@@ -25,10 +25,10 @@ type Harm struct {
 	// Work names work that is not a client's session.
 	Work   string
 	Reason string
-	at     time.Time
+	At     time.Time // set by AddHarm
 }
 
-// harms lists the latest harm of each session, oldest first.
+// harms lists the harms of the sessions, oldest first.
 type harms struct {
 	mu      sync.Mutex
 	list    []Harm
@@ -42,23 +42,15 @@ func (s *session) recordHarm(closed bool, reason string) {
 
 // AddHarm adds a session to the result of Harmed.
 func (p *Proxy) AddHarm(harm Harm) {
-	harm.at = time.Now()
+	harm.At = time.Now()
 	h := &p.harms
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	h.list = slices.DeleteFunc(h.list, func(x Harm) bool { return x.Key() == harm.Key() && x.Work == harm.Work })
 	if len(h.list) == maxHarms {
-		h.dropped = h.list[0].at
+		h.dropped = h.list[0].At
 		h.list = h.list[1:]
 	}
 	h.list = append(h.list, harm)
-}
-
-// recordRollback records that the session's transaction or statement was lost.
-func (s *session) recordRollback() {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	s.recordHarm(false, "[transaction] its transaction or statement did not end in time")
 }
 
 // WhyResultCut is the reason of a Harm that the old master records for another member's client.
@@ -88,12 +80,23 @@ func (s *session) readsBinaryLog() bool {
 	return s.stages.interception.streaming || s.conversation.Streaming()
 }
 
-// Harmed returns the sessions that were harmed since the given time, and whether it still knows all of them.
+// Harmed returns the latest harm of each session since the given time, and whether it still knows all of them.
 func (p *Proxy) Harmed(since time.Time) (list []Harm, complete bool) {
 	h := &p.harms
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	return slices.DeleteFunc(slices.Clone(h.list), func(x Harm) bool { return x.at.Before(since) }), h.dropped.Before(since)
+	type key struct {
+		client ClientKey
+		work   string
+	}
+	listed := map[key]bool{}
+	for _, x := range slices.Backward(h.list) {
+		if k := (key{x.Key(), x.Work}); !x.At.Before(since) && !listed[k] {
+			listed[k], list = true, append(list, x)
+		}
+	}
+	slices.Reverse(list)
+	return list, h.dropped.Before(since)
 }
 
 // Migrating returns the number of sessions whose migration has begun, and can still fail.

@@ -202,14 +202,19 @@ func (d *dispatcher) isKilledCommit() bool {
 // under mu, which the caller does not hold.
 func (s *session) awaitCondition(ctx context.Context, condition func() bool) {
 	socket.HandOff(s.socket)
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.waitUntil(ctx, condition)
+}
+
+// waitUntil is like awaitCondition, but the caller holds mu.
+func (s *session) waitUntil(ctx context.Context, condition func() bool) {
 	stop := context.AfterFunc(ctx, func() {
 		s.mu.Lock()
 		defer s.mu.Unlock()
 		s.changed.Broadcast()
 	})
 	defer stop()
-	s.mu.Lock()
-	defer s.mu.Unlock()
 	for s.ending == nil && ctx.Err() == nil && !condition() {
 		s.changed.Wait()
 	}

@@ -186,7 +186,7 @@ func (i *interruption) retry(d *dispatcher) error {
 	case d.command.Analysis.Kind() == statement.Kill:
 		return d.refuse(&errKillInDoubt, i.seq)
 	case !i.repeatable(d):
-		d.s.recordRollback()
+		d.s.stages.replay.loseStatement(d.s, state.ReplayInterrupted)
 		return d.refuse(&state.RolledBack, i.seq)
 	}
 	return d.dispatch(afterWait)
@@ -229,7 +229,7 @@ func (m *migration) abandon(err error) {
 	s.mu.Unlock()
 	if resolved && !s.continuesBatch() && d.state.CanRollBack() && (d.isInterruptible() || d.command.Analysis.Has(statement.Commit)) &&
 		(d.state.InTransaction() || d.command.Analysis.Has(statement.Insert, statement.Update, statement.Call)) && !d.command.Analysis.Has(statement.XA) {
-		_ = d.respond(wire.AppendError(nil, i.seq, state.RolledBack)) // it fails only if the session has ended
+		_ = d.respond(wire.AppendError(nil, i.seq, state.Loss{Why: state.ReplaySessionLost}.Explain(&state.RolledBack))) // it fails only if the session has ended
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()

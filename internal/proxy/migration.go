@@ -52,6 +52,7 @@ type migration struct {
 	priority       priority
 	stage          migrationStage
 	epoch          uint64 // a log position within the old master's epoch; 0 if unknown
+	left           uint64 // the same, but also set at a switchover; see Outcome
 	version        uint64 // version of the route by which the session was connected to the old server
 }
 
@@ -67,6 +68,7 @@ func (m *migration) enter(next migrationStage) {
 	if next == attached {
 		m.priority = undecided
 		m.claim.position = 0
+		m.claim.leaveQueue()
 	}
 	m.stage = next
 	m.s.changed.Broadcast()
@@ -89,6 +91,9 @@ func (m *migration) applies() bool {
 // detach closes the server's connection. The caller holds mu.
 func (m *migration) detach() {
 	s := m.s
+	if m.stage == attached || m.stage == capturing {
+		m.left = s.epochPosition()
+	}
 	s.closeServer()
 	s.server = nil
 	s.conversation = protocol.Conversation{}
@@ -195,6 +200,12 @@ func (s *session) masterPosition() (position uint64, current bool) {
 	return s.position, s.position != 0
 }
 
+// epochPosition is like masterPosition, but estimates a position that is not known.
+func (s *session) epochPosition() uint64 {
+	position, _ := s.masterPosition()
+	return cmp.Or(position, s.port.chosen(true))
+}
+
 // evict detaches the session from a server that is no longer the master. If the session cannot
 // migrate, evict ends the session and returns false. The caller holds mu.
 func (m *migration) evict(reason string) bool {
@@ -274,8 +285,11 @@ func (m *migration) failure(kind endKind, err error) ending {
 	if !ok {
 		o = &state.Obstacle{Reason: state.Unavailable, Detail: err.Error()}
 	}
-	m.s.port.stats.notMigrated[slices.Index(state.Reasons[:], o.Reason)].Add(1)
-	m.s.stages.replay.countLoss(m.s, state.ReplaySessionLost)
+	if (m.stage == attached || m.stage == capturing) && o.Reason != state.LostValue { // that reason follows an earlier change
+		m.left = m.s.epochPosition()
+	}
+	m.s.port.proxy.count(Outcome{Left: m.left, Closed: o.Reason})
+	m.s.stages.replay.countLoss(m.s, state.Loss{Why: state.ReplaySessionLost})
 	m.s.recordHarm(true, o.Error())
 	if m.s.dispatcher.current.State == lifecycle.Lost || m.s.continuesBatch() || m.s.conversation.ClientBusy() {
 		return ending{kind: kind, failure: outcomeUnknown(o.Error())}

@@ -49,7 +49,7 @@ type Options struct {
 	Outcomes Outcomes
 	// Recovery, if set, lets named locks and open transactions continue on the next master. It requires Outcomes.
 	Recovery Recovery
-	// RecoveryTime is how long a new master waits for their claims, unless those make progress.
+	// RecoveryTime is the unit of the time that a new master waits for their claims; see phaseLimits.
 	RecoveryTime time.Duration
 	// ExplainLoss, if set, asks a member why its server has closed a connection. It may block briefly.
 	ExplainLoss func(ServerConnection) Loss
@@ -137,8 +137,8 @@ type Options struct {
 	// Outage, if set, may explain to a refused client why the read-write port has no route. It returns
 	// "" if it has nothing to add, and must not block.
 	Outage func() string
-	// Promoting, if set, reports whether an elected node is running and prepares to become the master. The commands
-	// of existing sessions then wait beyond HoldLimit. It must not block.
+	// Promoting, if set, reports whether an elected node is running and prepares to become the master, or is in its
+	// recovery phase. The commands of existing sessions then wait beyond HoldLimit. It must not block.
 	Promoting func() bool
 	// OnConnection, if set, is called for each login, failed login and end of a session. It must not
 	// block or call the proxy.
@@ -300,6 +300,9 @@ func (o Options) withDefaults() Options {
 	}
 	if o.Staleness == nil {
 		o.Staleness = func() time.Duration { return freshness.Unknown }
+	}
+	if o.Promoting == nil {
+		o.Promoting = func() bool { return false }
 	}
 	if o.Gate == nil {
 		o.Gate = func() bool { return true }

@@ -161,6 +161,7 @@ func init() {
 	serverObservers = []func(*session){
 		func(s *session) { s.drainer.detached() },
 		(*session).withdrawClaim,
+		func(s *session) { s.migration.claim.leaveQueue() },
 		func(s *session) { s.stages.replay.leftServer(s) },
 		func(s *session) { s.kill.listed = false },
 		func(s *session) { s.split.dropLink() },

@@ -15,6 +15,7 @@ import (
 	"github.com/phxsql/phxsql/internal/platform/notify"
 	"github.com/phxsql/phxsql/internal/platform/socket"
 	"github.com/phxsql/phxsql/internal/proxy/header"
+	"github.com/phxsql/phxsql/internal/proxy/order"
 )
 
 // port is one of the two client ports: its route and its sessions.
@@ -32,11 +33,12 @@ type port struct {
 	drain     atomic.Pointer[drain]
 	admission atomic.Pointer[drainAdmission] // the exceptions, if any
 
-	promotion                                   atomic.Pointer[time.Time] // see lastPromotion
-	newSessionSlots, migrationSlots, claimSlots chan struct{}             // see session.beginConnecting
-	distant                                     atomic.Bool               // the last connection led to a distant master
-	deferred                                    deferredQueue
-	waitingCommands                             waitingCommands
+	promotion                       atomic.Pointer[time.Time] // see lastPromotion
+	newSessionSlots, migrationSlots chan struct{}             // see session.beginConnecting
+	claims                          order.Queue
+	distant                         atomic.Bool // the last connection led to a distant master
+	deferred                        deferredQueue
+	waitingCommands                 waitingCommands
 
 	mu       sync.Mutex
 	route    Route
@@ -58,7 +60,6 @@ func newPort(p *Proxy, name string, rw bool) *port {
 		sessions: map[*session]struct{}{},
 
 		newSessionSlots: make(chan struct{}, newSessionSlots),
-		claimSlots:      make(chan struct{}, migrationSlots),
 		migrationSlots:  make(chan struct{}, migrationSlots),
 	}
 }

@@ -46,6 +46,7 @@ type Proxy struct {
 	postponement atomic.Pointer[postponement]
 	reservations reservations
 	harms        harms
+	outcomes     outcomes
 
 	epoch        atomic.Uint64                 // see BeginEpoch
 	phase        atomic.Pointer[recoveryPhase] // nil outside a recovery phase

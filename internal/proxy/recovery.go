@@ -34,24 +34,34 @@ type Recovery interface {
 	LockWaiters(ctx context.Context) ([]uint64, error)
 	// Revoke records in the log that the given connections of the local server can make no claim.
 	Revoke(ctx context.Context, connections []uint32) error
-	// Successor waits for the end of the epoch that contains a log position, and returns the next epoch. It fails
-	// if the claims of that epoch's connection may have been revoked.
+	// Successor returns the epoch after the one that contains a log position, or 0 if this node has not read its
+	// beginning. It fails if the claims of that epoch's connection may have been revoked.
 	Successor(ctx context.Context, position uint64, connection uint32) (epoch uint64, err error)
+	// IsPlanned reports whether this node has become the master of an epoch through a switchover.
+	IsPlanned(epoch uint64) bool
 	// AwaitMembers returns when Proxy.AwaitClaims has returned on the other members that respond, or ctx has ended.
-	AwaitMembers(ctx context.Context, epoch uint64)
+	AwaitMembers(ctx context.Context, epoch uint64, planned bool)
 }
 
-// A phase ends as soon as all members have made their claims. It also ends once the claims under way have made no
-// progress for Options.RecoveryTime, which is checked every recoveryStep. It exceeds that time by maxRecoveryExtension at most.
-const (
-	recoveryStep         = 50 * time.Millisecond
-	maxRecoveryExtension = 2 * time.Second
-)
+// recoveryStep is how often the progress of a phase is checked.
+const recoveryStep = 50 * time.Millisecond
+
+// phaseLimits returns how long a phase waits for claims that make no progress, and how long it lasts at most. It
+// ends earlier as soon as all members have made their claims. After a crash, the other clients have already waited,
+// and members may be lost. A planned change must carry all sessions, however slow the machines are.
+func (p *Proxy) phaseLimits(planned bool) (patience, longest time.Duration) {
+	unit := p.opt.RecoveryTime
+	if planned {
+		return 10 * unit, 120 * unit
+	}
+	return unit, 3 * unit
+}
 
 // recoveryPhase is the phase of one epoch.
 type recoveryPhase struct {
-	epoch uint64
-	over  chan struct{}
+	epoch   uint64
+	planned bool
+	over    chan struct{}
 
 	mu        sync.Mutex
 	claimants map[*session]time.Time // the last step of each claim that is under way; nil after the phase
@@ -63,7 +73,9 @@ func (p *Proxy) BeginEpoch(epoch uint64) {
 	if p.opt.Recovery == nil || p.epoch.Swap(epoch) == epoch {
 		return
 	}
-	phase := &recoveryPhase{epoch: epoch, over: make(chan struct{}), claimants: map[*session]time.Time{}}
+	phase := &recoveryPhase{
+		epoch: epoch, planned: p.opt.Recovery.IsPlanned(epoch), over: make(chan struct{}), claimants: map[*session]time.Time{}, progress: time.Now(),
+	}
 	p.recoveryTook.Store(0)
 	p.phase.Store(phase)
 	go p.runPhase(phase)
@@ -72,19 +84,23 @@ func (p *Proxy) BeginEpoch(epoch uint64) {
 // RecoveryTook returns how long the latest recovery phase has held the clients, or 0 if it has not ended.
 func (p *Proxy) RecoveryTook() time.Duration { return time.Duration(p.recoveryTook.Load()) }
 
+// Recovering reports whether this node is in a recovery phase.
+func (p *Proxy) Recovering() bool { return p.phase.Load() != nil }
+
 func (p *Proxy) runPhase(phase *recoveryPhase) {
 	began := time.Now()
-	ctx, cancel := context.WithTimeout(context.Background(), p.opt.RecoveryTime+maxRecoveryExtension)
+	patience, longest := p.phaseLimits(phase.planned)
+	ctx, cancel := context.WithTimeout(context.Background(), longest)
 	defer cancel()
 	go func() {
 		defer cancel()
 		var members sync.WaitGroup
-		members.Go(func() { p.opt.Recovery.AwaitMembers(ctx, phase.epoch) })
+		members.Go(func() { p.opt.Recovery.AwaitMembers(ctx, phase.epoch, phase.planned) })
 		p.AwaitClaims(ctx, phase.epoch)
 		members.Wait()
 	}()
 	go p.interruptBlockedClaims(ctx, phase)
-	for wait := p.opt.RecoveryTime; await(nil, ctx.Done(), wait) && !phase.stalls(p.opt.RecoveryTime); {
+	for wait := patience; await(nil, ctx.Done(), wait) && !phase.stalls(patience); {
 		wait = recoveryStep
 	}
 	phase.mu.Lock()
@@ -101,7 +117,7 @@ func (p *Proxy) runPhase(phase *recoveryPhase) {
 		s.killClaim(phase, true)
 		time.AfterFunc(p.opt.RecoveryTime, func() { s.killClaim(phase, false) }) // SLEEP() in a procedure absorbs KILL QUERY
 	}
-	p.log.Info("recovery phase ended", "took", time.Since(began).String(), "late", len(late))
+	p.log.Info("recovery phase ended", "planned", phase.planned, "took", time.Since(began).String(), "late", len(late))
 }
 
 // interruptBlockedClaims ends the replayed statements that wait for a row lock. Its holder is another claimant, which
@@ -145,11 +161,12 @@ func (r *recoveryPhase) silentSince(t time.Time) (silent []*session) {
 	return silent
 }
 
-// stalls reports whether claims are blocked. Those that have not begun are only slow: their sessions must log in first.
+// stalls reports whether claims are blocked. After a crash, those that have not begun count as slow, because their
+// sessions must log in first.
 func (r *recoveryPhase) stalls(limit time.Duration) bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	return len(r.claimants) > 0 && time.Since(r.progress) >= limit
+	return (r.planned || len(r.claimants) > 0) && time.Since(r.progress) >= limit
 }
 
 // note records a step of a session's claim, and reports whether the phase is still open.
@@ -198,7 +215,7 @@ func (d *dispatcher) awaitRecovery() result {
 	return next()
 }
 
-func (s *session) inRecoveryPhase() bool { return s.port.proxy.phase.Load() != nil && s.port.rw }
+func (s *session) inRecoveryPhase() bool { return s.port.proxy.Recovering() && s.port.rw }
 
 // awaitRecovery is like Proxy.AwaitRecovery, and reports whether the session had to wait.
 func (s *session) awaitRecovery(canceled <-chan struct{}) bool {
@@ -210,19 +227,20 @@ func (s *session) awaitRecovery(canceled <-chan struct{}) bool {
 	return true
 }
 
-// stepClaim begins the session's claim in the phase of the given epoch, or finishes it. It reports whether the
-// phase is still open.
-func (s *session) stepClaim(epoch uint64, finished bool) bool {
+// stepClaim begins the session's claim in the phase of the given epoch, or finishes it. It returns the phase, or
+// nil if that has ended.
+func (s *session) stepClaim(epoch uint64, finished bool) *recoveryPhase {
 	phase := s.port.proxy.phase.Load()
-	if phase == nil || phase.epoch != epoch || (finished && s.stages.claiming.Load() != phase) || !phase.note(s, finished) {
+	switch {
+	case phase == nil || phase.epoch != epoch || (finished && s.stages.claiming.Load() != phase) || !phase.note(s, finished):
 		s.withdrawClaim()
-		return false
+		return nil
+	case finished:
+		s.stages.claiming.Store(nil)
+	default:
+		s.stages.claiming.Store(phase)
 	}
-	if finished {
-		phase = nil
-	}
-	s.stages.claiming.Store(phase)
-	return true
+	return phase
 }
 
 // withdrawClaim is called when the session has left its server, or its claim is late.
@@ -238,11 +256,15 @@ const claimSize = 10
 // answerClaim responds to protocol.ComClaim.
 func (d *dispatcher) answerClaim() error {
 	s := d.s
-	if !s.stepClaim(binary.BigEndian.Uint64(d.payload[2:]), d.payload[1] == 1) {
+	phase := s.stepClaim(binary.BigEndian.Uint64(d.payload[2:]), d.payload[1] == 1)
+	if phase == nil {
 		return d.respond(wire.AppendError(nil, 1, errLateClaim))
 	}
 	s.mu.Lock()
 	ok := protocol.Result{Status: s.conversation.SessionStatus()}
 	s.mu.Unlock()
+	if phase.planned {
+		ok.InsertID = 1
+	}
 	return d.respond(wire.AppendPacket(nil, 1, ok.Append(nil)))
 }

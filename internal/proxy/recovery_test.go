@@ -9,25 +9,42 @@ import (
 )
 
 // slowMembers never report that they have made their claims.
-type slowMembers struct{ Recovery }
+type slowMembers struct {
+	Recovery
+	planned bool
+}
 
-func (slowMembers) AwaitMembers(ctx context.Context, _ uint64) { <-ctx.Done() }
+func (m slowMembers) IsPlanned(uint64) bool { return m.planned }
+
+func (slowMembers) AwaitMembers(ctx context.Context, _ uint64, _ bool) { <-ctx.Done() }
 
 func (slowMembers) LockWaiters(context.Context) ([]uint64, error) { return nil, nil }
 
-func TestPhaseWaitsLongerForLoginsThanForBlockedClaims(t *testing.T) {
-	const claimAt = 400 * time.Millisecond
-	for blocked, want := range map[bool]time.Duration{true: time.Second + claimAt, false: time.Second + maxRecoveryExtension} {
+func TestLengthOfPhase(t *testing.T) {
+	const step = 400 * time.Millisecond
+	for name, c := range map[string]struct {
+		planned bool
+		steps   int // of a claim that never ends
+		want    time.Duration
+	}{
+		"crash, slow logins":      {false, 0, 3 * time.Second},
+		"crash, blocked claim":    {false, 1, step + time.Second},
+		"crash, progress":         {false, 100, 3 * time.Second},
+		"planned, no login":       {true, 0, 10 * time.Second},
+		"planned, progress":       {true, 100, 100*step + 10*time.Second},
+		"planned, endless claims": {true, 400, 2 * time.Minute},
+	} {
 		synctest.Test(t, func(t *testing.T) {
-			p := &Proxy{opt: Options{Recovery: slowMembers{}, RecoveryTime: time.Second}, rw: new(port), log: slog.New(slog.DiscardHandler)}
-			began := time.Now()
+			p := &Proxy{opt: Options{Recovery: slowMembers{planned: c.planned}, RecoveryTime: time.Second}, rw: new(port), log: slog.New(slog.DiscardHandler)}
+			began, s := time.Now(), new(session)
 			p.BeginEpoch(1)
-			if blocked {
-				time.AfterFunc(claimAt, func() { p.phase.Load().note(new(session), false) })
+			phase := p.phase.Load()
+			for i := range c.steps {
+				time.AfterFunc(time.Duration(i+1)*step, func() { phase.note(s, false) })
 			}
 			p.AwaitRecovery(nil)
-			if got := time.Since(began); got != want {
-				t.Errorf("blocked %t: the phase has taken %v, want %v", blocked, got, want)
+			if got := time.Since(began); got != c.want {
+				t.Errorf("%s: the phase has taken %v, want %v", name, got, c.want)
 			}
 		})
 	}
@@ -51,12 +68,12 @@ func TestClaimIsAcceptedOnlyInPhaseOfItsEpoch(t *testing.T) {
 			{name: "beginning", epoch: epoch, want: true},
 			{name: "end", epoch: epoch, finished: true, want: true},
 		} {
-			if got := s.stepClaim(step.epoch, step.finished); got != step.want {
+			if got := s.stepClaim(step.epoch, step.finished) != nil; got != step.want {
 				t.Errorf("%s: accepted = %t", step.name, got)
 			}
 		}
 		p.AwaitRecovery(nil)
-		if s.stepClaim(epoch, false) {
+		if s.stepClaim(epoch, false) != nil {
 			t.Error("a claim was accepted after the phase")
 		}
 	})

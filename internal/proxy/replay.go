@@ -2,8 +2,6 @@ package proxy
 
 import (
 	"errors"
-	"slices"
-	"sync"
 	"sync/atomic"
 	"time"
 
@@ -33,9 +31,7 @@ type replays struct {
 	off    atomic.Bool
 	memory atomic.Int64
 
-	mu    sync.Mutex
-	queue *order.Queue // of the newest epoch with replays
-	epoch uint64
+	missedEpoch atomic.Uint64 // the newest epoch whose recovery phase has refused a claim
 
 	continued, locksMoved atomic.Uint64
 	rolledBack            [len(state.ReplayFailures)]atomic.Uint64
@@ -60,7 +56,8 @@ type replayState struct {
 
 	// The session's mu guards these fields.
 	memory int64
-	open   bool // a transaction is open, and has not been counted as lost
+	open   bool       // a transaction is open, and has not been counted as lost
+	loss   state.Loss // of the last transaction or statement that has not continued
 }
 
 // begin is the stage that shows a command to the transcript.
@@ -113,6 +110,7 @@ func (r *replayState) update(s *session) {
 	r.open = d.state.HasLiveTransaction()
 	s.migration.claim.locks = d.state.HasNamedLocks()
 	s.migration.claim.transaction = !r.transcript.Empty()
+	s.migration.claim.began = r.transcript.Began()
 }
 
 // account changes the session's share of the memory. It returns false if an increase exceeds the limit. The
@@ -130,12 +128,29 @@ func (r *replayState) account(s *session, size int) bool {
 func (r *replayState) leftServer(s *session) { r.account(s, int(r.memory)) }
 
 // countLoss counts the open transaction as lost, unless that has been done. The caller holds mu.
-func (r *replayState) countLoss(s *session, why state.ReplayFailure) {
+func (r *replayState) countLoss(s *session, loss state.Loss) {
 	if r.open {
-		r.open = false
-		s.port.proxy.replays.rolledBack[slices.Index(state.ReplayFailures[:], why)].Add(1)
-		s.recordHarm(false, "[transaction] it did not end in time, and was not replayed ("+string(why)+")")
+		r.open, r.loss = false, loss
+		s.port.proxy.count(Outcome{Left: s.migration.left, RolledBack: loss.Why})
+		s.recordHarm(false, "[transaction] it did not end in time, and did not continue "+loss.String())
 	}
+}
+
+// loseStatement decides that the current command is not repeated. It loses its transaction, if it has one.
+func (r *replayState) loseStatement(s *session, why state.ReplayFailure) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if st := &s.dispatcher.state; !st.HasUnsettledLoss() { // otherwise the transaction has been counted
+		r.open = true
+		r.countLoss(s, s.dispatcher.command.Loss(why))
+	}
+}
+
+// explain adds the reason to the error of a lost transaction.
+func (r *replayState) explain(s *session, e *wire.Error) wire.Error {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return r.loss.Explain(e)
 }
 
 // discard frees the record of the lost transaction.
@@ -153,10 +168,14 @@ func (r *replayState) giveUp(s *session, why state.ReplayFailure) {
 		r.discard(s, "")
 		return
 	}
+	loss := r.transcript.Loss(why)
+	if why == state.ReplaySnapshot || (why == state.ReplayInterrupted && s.interruption() != nil) {
+		loss = s.dispatcher.command.Loss(why)
+	}
 	r.discard(s, why)
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	r.countLoss(s, why)
+	r.countLoss(s, loss)
 }
 
 // plan returns nil unless the session has lost a transaction that can be replayed.
@@ -183,8 +202,6 @@ func (r *replayState) consider(s *session) (*state.Replay, state.ReplayFailure) 
 	case s.migration.handedOff && s.migration.stage != attached: // the transaction is empty
 	case p.replays.off.Load() || !p.supportsClaims():
 		return nil, state.ReplayOff
-	case r.transcript.TooSlow(p.opt.RecoveryTime):
-		return nil, state.ReplayLimit
 	case i == nil || (!i.killed(d) && i.repeatable(d) && !i.causedLoss(p)):
 		return d.state.PlanReplay(&r.transcript, p.opt.Programs)
 	}
@@ -193,19 +210,19 @@ func (r *replayState) consider(s *session) (*state.Replay, state.ReplayFailure) 
 
 // run replays the transaction in the restored session, and ends the claim. It returns errClaimFailed if the
 // transaction is lost, and the session needs another connection.
-func (r *replayState) run(s *session, replay *state.Replay, epoch uint64) error {
+func (r *replayState) run(s *session, replay *state.Replay, in claimPhase) error {
 	d, p := &s.dispatcher, s.port.proxy
 	err := replay.CheckInputs(p.opt.Recovery, s.migration.interruptedCommand(), p.opt.Programs)
 	if err == nil {
 		err = replay.Run(d, state.Claim{
 			Offset:  s.migration.claim.clockOffset,
-			Join:    func(statements []order.Statement) []*order.Turn { return p.replayQueue(epoch).Join(s, statements) },
+			Join:    func(statements []order.Statement) []*order.Turn { return in.ticket.Join(statements, in.patience/2) },
 			CatchUp: s.readLog, Changes: p.opt.Recovery,
-			Confirm: func() error { return d.stepClaim(epoch, true) },
+			Confirm: func() error { return d.stepClaim(in.epoch, true) },
 		})
 	}
 	if err == nil {
-		p.replays.continued.Add(1)
+		p.count(Outcome{Left: s.migration.left, Replayed: true})
 		if !r.transcript.Empty() {
 			r.discard(s, state.ReplayRepeated)
 		}
@@ -215,7 +232,7 @@ func (r *replayState) run(s *session, replay *state.Replay, epoch uint64) error 
 	why, known := errors.AsType[state.ReplayFailure](err)
 	usable := known && replay.RollBack(d)
 	switch {
-	case d.stepClaim(epoch, true) != nil:
+	case d.stepClaim(in.epoch, true) != nil:
 		why = state.ReplayLate
 	case !known:
 		why = state.ReplayStatement
@@ -230,27 +247,10 @@ func (r *replayState) run(s *session, replay *state.Replay, epoch uint64) error 
 // readLog waits until this node has read all committed transactions from the log.
 func (s *session) readLog() error {
 	opt := &s.port.proxy.opt
-	ctx, cancel := s.context(opt.RecoveryTime)
+	ctx, cancel := s.context(s.migration.lookupTime())
 	defer cancel()
 	_, err := opt.Programs.EffectsSince(ctx, new(statement.NameSet), time.Now())
 	return err
-}
-
-// replayQueue returns the order of this node's replays in an epoch. Its limits are within those of the phase.
-func (p *Proxy) replayQueue(epoch uint64) *order.Queue {
-	r := &p.replays
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	if r.epoch == epoch {
-		return r.queue
-	}
-	queue := order.New(p.opt.RecoveryTime*3/2, p.opt.RecoveryTime/2)
-	r.queue, r.epoch = queue, epoch
-	go func() {
-		defer queue.Start()
-		p.awaitSessions(p.done, func(s *session) bool { return queue.Awaits(s) && s.hurryClaim(epoch).transaction })
-	}()
-	return queue
 }
 
 // Repeat implements state.Replayer.

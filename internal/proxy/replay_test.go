@@ -29,6 +29,7 @@ type claimingNodes struct {
 	outcomes fakeOutcomes
 	serving  atomic.Uint64 // the master's node ID, or 0
 	epoch    atomic.Uint64
+	planned  atomic.Bool
 	revoked  sync.Map
 	changed  sync.Map // the position of each name's last change
 	pools    []*sql.DB
@@ -87,7 +88,9 @@ func (n *claimingNodes) Successor(_ context.Context, _ uint64, connection uint32
 	return n.epoch.Load(), nil
 }
 
-func (n *claimingNodes) AwaitMembers(ctx context.Context, epoch uint64) {
+func (n *claimingNodes) IsPlanned(uint64) bool { return n.planned.Load() }
+
+func (n *claimingNodes) AwaitMembers(ctx context.Context, epoch uint64, _ bool) {
 	for _, member := range n.all {
 		member.AwaitClaims(ctx, epoch)
 	}

@@ -30,13 +30,15 @@ func (m *migration) reviewState() bool {
 	s.mu.Lock()
 	if s.handshake.Resumable() { // COM_CHANGE_USER has given up the session's state
 		s.dispatcher.loggedIn()
+		m.claim.leaveQueue()
 		m.claim = claim{}
 	}
 	s.confineLocked(m.divideBatch)
 	_, err := m.password()
 	closedByServer, version := m.closedByServer && s.interruption() != nil, m.version
 	s.mu.Unlock()
-	switch err = cmp.Or(m.checkState(), err); {
+	late := m.dropLateClaim()
+	switch err = cmp.Or(m.checkState(), err, late); {
 	case err != nil:
 	case m.timeLeft() <= 0:
 		err = errors.New("no master has accepted it in time")
@@ -257,11 +259,9 @@ func (m *migration) restore(login protocol.Step) (err error) {
 		return err
 	}
 	_ = s.server.SetDeadline(time.Time{})
+	position, _ := s.masterPosition()
+	s.port.proxy.count(Outcome{Left: m.left, Reached: position, Migrated: true, KeptLocks: d.state.HasNamedLocks()})
 	m.enter(attached)
 	s.mu.Unlock()
-	s.port.stats.migrated.Add(1)
-	if d.state.HasNamedLocks() {
-		s.port.proxy.replays.locksMoved.Add(1)
-	}
 	return nil
 }

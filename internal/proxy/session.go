@@ -170,6 +170,10 @@ func (s *session) serve() {
 		return
 	}
 	first, ok := s.connect()
+	if !ok && migrating && !s.hasEnded() {
+		go s.serve()
+		return
+	}
 	if !ok {
 		s.end()
 		return

@@ -74,8 +74,13 @@ func (d *dispatcher) learnTimeLimit(ctx context.Context, packet []byte) {
 // may hold the command, because the session has migrated during the recovery phase. The caller holds mu.
 func (d *dispatcher) countsTime() bool {
 	s := d.s
-	migrated := s.viaMember && !s.migration.since.IsZero()
-	return d.current.hasWaited() || (migrated && time.Since(s.connected) < s.port.proxy.opt.RecoveryTime+maxRecoveryExtension)
+	if d.current.hasWaited() || !s.viaMember || s.migration.since.IsZero() {
+		return d.current.hasWaited()
+	}
+	p, age := s.port.proxy, time.Since(s.connected)
+	_, afterCrash := p.phaseLimits(false)
+	_, planned := p.phaseLimits(true)
+	return age < afterCrash || (age < planned && p.opt.Promoting())
 }
 
 // limitExecution is called when the current command is sent. If it has waited, its query is interrupted when the rest of its

@@ -7,7 +7,7 @@ import (
 )
 
 // A detached session waits for a master without a limit while its client is idle. A command waits for
-// Options.HoldLimit, which is reset while an elected node prepares to become the master.
+// Options.HoldLimit, which is reset while an elected node prepares to become the master, and during its recovery phase.
 
 const (
 	// maxCommandWait limits that extension.
@@ -54,7 +54,7 @@ func (m *migration) timeLeft() time.Duration {
 		waited := min(time.Since(m.since), s.dispatcher.current.age())
 		return max(hold-waited, min(hold-time.Since(promotion), maxCommandWait-waited))
 	case m.wait.logins >= maxIdleLogins:
-		return hold - time.Since(m.wait.firstLogin)
+		return hold - min(time.Since(m.wait.firstLogin), time.Since(promotion))
 	}
 	return hold
 }
@@ -63,7 +63,7 @@ func (m *migration) lookupTime() time.Duration { return max(m.timeLeft(), minLoo
 
 // lastPromotion returns when a session has last seen that an elected node was becoming the master.
 func (pt *port) lastPromotion() time.Time {
-	if promoting := pt.proxy.opt.Promoting; promoting != nil && promoting() {
+	if pt.proxy.opt.Promoting() {
 		pt.promotion.Store(new(time.Now()))
 	}
 	if seen := pt.promotion.Load(); seen != nil {

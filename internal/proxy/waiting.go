@@ -1,11 +1,15 @@
 package proxy
 
-import "time"
+import (
+	"time"
+
+	"github.com/phxsql/phxsql/internal/proxy/order"
+)
 
 // When a node or the master is lost, thousands of sessions can need a server at once. Only those that hold
 // a slot try to connect. Otherwise their attempts would delay the election, and their logins the clients that
-// are working. Sessions that migrate have their own slots, so that they do not queue behind new ones. So do
-// those with a claim, for which the recovery phase waits.
+// are working. Sessions that migrate have their own slots, so that they do not queue behind new ones.
+// Those with a claim precede them, and keep their place until the claim is done; see package order.
 const (
 	newSessionSlots = 8
 	migrationSlots  = 64
@@ -20,7 +24,8 @@ type connecting struct {
 	began, limit time.Time
 	slots        chan struct{} // the channel in which the session holds a slot; nil if it has none
 	migrating    bool
-	waiting      bool // the session is counted in PortStats.Waiting
+	claim        *order.Ticket // nil if the session has no claim
+	waiting      bool          // the session is counted in PortStats.Waiting
 }
 
 // beginConnecting returns when the session may make its first attempt, when the limit has passed, or when the
@@ -31,7 +36,39 @@ func (s *session) beginConnecting(hold time.Duration) *connecting {
 	if !c.migrating && !s.port.distant.Load() {
 		c.takeSlot()
 	}
+	if c.migrating {
+		c.claim = s.migration.queueClaim()
+	}
 	return c
+}
+
+// awaitTurn precedes each attempt. It returns false if the session has missed the recovery phase meanwhile.
+func (c *connecting) awaitTurn() bool {
+	if !c.migrating {
+		return true
+	}
+	ticket := c.claim
+	if ticket == nil { // the claims that are waiting go first
+		ticket = c.s.port.claims.Enter(order.Claim{})
+		defer ticket.Leave()
+	}
+	c.waitFor(ticket.Await())
+	return c.claim == nil || !c.s.migration.hasMissedPhase()
+}
+
+// waitFor returns when the channel is closed, the limit has passed, or the session has ended.
+func (c *connecting) waitFor(admitted <-chan struct{}) {
+	for {
+		select {
+		case <-admitted:
+			return
+		default:
+		}
+		c.countAsWaiting()
+		if left := c.timeLeft(); left <= 0 || !await(admitted, c.s.done, left) {
+			return
+		}
+	}
 }
 
 // timeLeft is like migration.timeLeft. The limit of a new session is fixed.
@@ -62,10 +99,13 @@ func (c *connecting) countAsWaiting() {
 
 func (c *connecting) takeSlot() {
 	s := c.s
-	if c.slots != nil || s.forwarded() { // the forwarding member limits its sessions
+	if c.slots != nil || c.claim != nil || s.forwarded() { // the forwarding member limits its sessions
 		return
 	}
-	slots := c.queue()
+	slots := s.port.newSessionSlots
+	if c.migrating {
+		slots = s.port.migrationSlots
+	}
 	select {
 	case slots <- struct{}{}:
 		c.slots = slots
@@ -83,20 +123,6 @@ func (c *connecting) takeSlot() {
 		case <-time.After(left):
 		}
 	}
-}
-
-// queue returns the slots for which the session competes.
-func (c *connecting) queue() chan struct{} {
-	s := c.s
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	switch {
-	case !c.migrating:
-		return s.port.newSessionSlots
-	case s.migration.claim.pending():
-		return s.port.claimSlots
-	}
-	return s.port.migrationSlots
 }
 
 func (c *connecting) end() {

@@ -3,6 +3,7 @@ package api
 import (
 	"cmp"
 	"fmt"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -33,6 +34,8 @@ type HarmedSession struct {
 	// Uncertain is set in a preview if the session may also stay intact.
 	Uncertain bool   `json:"uncertain,omitempty"`
 	Reason    string `json:"reason"`
+	// At is when the session was interrupted. A preview has none.
+	At time.Time `json:"at,omitzero"`
 }
 
 // String returns one line for a terminal.
@@ -72,23 +75,28 @@ func (q *HarmQuery) check() error { //nolint:unparam // implements queryRequest
 	return nil
 }
 
-// maxHarmLines is the number of sessions that DescribeHarm names.
-const maxHarmLines = 20
-
 // DescribeHarm returns lines for a terminal that name the harmed sessions, or "" if there are certainly none.
 func (r Harm) DescribeHarm() string {
 	var b strings.Builder
-	for i, s := range r.Harmed {
-		if i == maxHarmLines {
-			fmt.Fprintf(&b, "and %d more\n", len(r.Harmed)-i)
-			break
+	for _, s := range r.Harmed {
+		fmt.Fprintf(&b, "%s: %v\n", s.effect(), s)
+	}
+	return b.String() + r.describeIncomplete()
+}
+
+// DescribeHistory is like DescribeHarm, but sorts the sessions by time, and shows it.
+func (r Harm) DescribeHistory() string {
+	var b strings.Builder
+	for _, s := range slices.SortedStableFunc(slices.Values(r.Harmed), func(x, y HarmedSession) int { return x.At.Compare(y.At) }) {
+		if !s.At.IsZero() {
+			b.WriteString(s.At.UTC().Format(time.RFC3339) + "  ")
 		}
 		fmt.Fprintf(&b, "%s: %v\n", s.effect(), s)
 	}
 	return b.String() + r.describeIncomplete()
 }
 
-// DescribeForecast is like DescribeHarm, but names all sessions that would be harmed.
+// DescribeForecast is like DescribeHarm, for the sessions that would be harmed.
 func (r Harm) DescribeForecast() string {
 	var b strings.Builder
 	for _, s := range r.Harmed {

@@ -215,7 +215,7 @@ func (o *PlannedOperation) Owner() string { return printable(o.By) }
 // ListedHarm returns the step's Harm, with a note about omitted sessions.
 func (e OperationEntry) ListedHarm() Harm {
 	if e.Omitted > 0 {
-		e.Incomplete = append([]string{fmt.Sprintf("%d further sessions were interrupted, but are not listed", e.Omitted)}, e.Incomplete...)
+		e.Incomplete = append([]string{fmt.Sprintf("%d further sessions were interrupted; 'phxsql session interrupted' lists them", e.Omitted)}, e.Incomplete...)
 	}
 	return e.Harm
 }

@@ -106,7 +106,7 @@ func buildReport(began, previous Event, list []Event, used map[string]bool) Fail
 		case own && e.Kind == FirstCommit:
 			a.FirstCommit = max(e.Took, 1)
 			recovery = total(e.Phases)
-		case e.Epoch == began.Epoch && e.Sessions != nil:
+		case e.Sessions != nil && (e.Epoch == began.Epoch || (past && e.Epoch > previous.Epoch && previous.Epoch > 0)): // such an epoch has never served
 			a.Sessions = a.Sessions.plus(*e.Sessions)
 		case !past, (e.Kind == MasterEnded || e.Kind == FailureExamined) && resumed(e, list):
 			continue
@@ -126,6 +126,9 @@ func buildReport(began, previous Event, list []Event, used map[string]bool) Fail
 			continue
 		}
 		used[e.ID] = true
+	}
+	if s := a.Sessions; s != nil { // such a transaction was first reported as replayed
+		s.Replayed -= min(s.Replayed, s.RolledBack["snapshot"])
 	}
 	if began.LastEpoch != 0 {
 		a.useMeasuredOutage(oldReport)

@@ -47,6 +47,8 @@ type Announcement struct {
 	// Draining is set while the sender drains its sessions for a switchover. Members keep routing to it, because
 	// it may admit their connections.
 	Draining bool `json:"draining,omitempty"`
+	// Recovering is set during the recovery phase with which the sender begins as the master.
+	Recovering bool `json:"recovering,omitempty"`
 	// GTIDs is set only in transit. GTIDBases lists the bases that the sender has received.
 	GTIDs     *AbridgedGTIDs          `json:"gtids,omitempty"`
 	GTIDBases map[paxos.NodeID]string `json:"gtid_bases,omitempty"`

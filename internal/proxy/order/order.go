@@ -1,119 +1,127 @@
-// Package order lets the sessions of one node replay their statements in the order in which those have first run.
-// The order decides which row SKIP LOCKED finds, and whether a gap lock blocks an INSERT.
+// Package order decides when the sessions of one node claim their named locks and transactions on a
+// new master.
 //
-// Only statements that lock rows of the same table wait for each other. Safety never depends on the order, so it is
-// given up when time runs short.
+// Only a few claims run at a time. If all of them shared a machine that cannot finish them within
+// the recovery phase, almost none would finish. Those that run together replay their statements in
+// the original order; see Turn.
 package order
 
 import (
+	"cmp"
+	"slices"
 	"sync"
 	"time"
-
-	"github.com/phxsql/phxsql/internal/proxy/statement"
 )
 
-// Statement is a recorded statement.
-type Statement struct {
-	Ended  time.Time
-	Tables []statement.Name // those in which it locks rows
-	// Commutes marks an INSERT whose keys are fixed. Two of these can run in any order.
-	Commutes bool
+// The window is the number of claims that run at a time. It grows while that does not slow them
+// down, which is the case if they wait for a distant master or for a slow login.
+const (
+	minWindow = 16
+	maxWindow = 256
+)
+
+// Claim describes what a session has to claim. The zero value follows all others.
+type Claim struct {
+	Locks bool      // the session loses its connection if it is late, and not only a transaction
+	Began time.Time // of the transaction's first statement; zero if there is none
 }
 
-// Queue orders the statements of one recovery phase. It is safe for concurrent use.
+func (c Claim) rank() int {
+	switch {
+	case c.Locks:
+		return 0
+	case !c.Began.IsZero():
+		return 1
+	}
+	return 2
+}
+
+func (c Claim) compare(other Claim) int {
+	return cmp.Or(cmp.Compare(c.rank(), other.rank()), c.Began.Compare(other.Began))
+}
+
+// Queue admits claims. The zero value is ready for concurrent use.
 type Queue struct {
-	complete, abandoned chan struct{}
-	stall               time.Duration
-	stalled             *time.Timer
-
-	mu     sync.Mutex
-	joined map[any]bool
-	tables map[statement.Name][]*Turn
+	mu      sync.Mutex
+	waiting []*Ticket // in the order of admission
+	running []*Ticket
+	growth  int           // of the window
+	fastest time.Duration // see Ticket.Restored
 }
 
-// Turn is the place of a statement in a Queue.
-type Turn struct {
-	Statement
+// Ticket is a session's place in a Queue.
+type Ticket struct {
+	Claim
 	queue *Queue
-	done  chan struct{}
-	once  sync.Once
+
+	admitted chan struct{} // the queue's mu guards the field
+	joined   chan struct{} // closed when turns is final
+	join     sync.Once
+	turns    []*Turn       // only those that lock rows
+	patience time.Duration // the remaining time that the turns may wait
 }
 
-// New returns a queue that gives up the order after the time limit, or if no session advances for the time stall.
-func New(limit, stall time.Duration) *Queue {
-	q := &Queue{
-		complete: make(chan struct{}), abandoned: make(chan struct{}), stall: stall,
-		joined: map[any]bool{}, tables: map[statement.Name][]*Turn{},
-	}
-	abandon := sync.OnceFunc(func() {
-		q.mu.Lock()
-		defer q.mu.Unlock()
-		q.joined, q.tables = nil, nil
-		close(q.abandoned)
-	})
-	time.AfterFunc(limit, abandon)
-	q.stalled = time.AfterFunc(stall, abandon)
-	return q
+// Enter returns a new ticket. Await must follow, and Leave at the end.
+func (q *Queue) Enter(c Claim) *Ticket {
+	return &Ticket{Claim: c, queue: q, joined: make(chan struct{})}
 }
 
-// Join adds the statements of a session. It must call Done for each turn, even if it fails.
-func (q *Queue) Join(session any, statements []Statement) []*Turn {
-	q.stalled.Reset(q.stall)
-	turns := make([]*Turn, len(statements))
-	for i, s := range statements {
-		turns[i] = &Turn{Statement: s, queue: q, done: make(chan struct{})}
-	}
-	q.mu.Lock()
-	defer q.mu.Unlock()
-	if q.joined == nil {
-		return turns
-	}
-	q.joined[session] = true
-	for _, t := range turns {
-		for _, table := range t.Tables {
-			q.tables[table] = append(q.tables[table], t)
-		}
-	}
-	return turns
-}
-
-// Awaits reports whether the session has not joined yet, and the order still holds.
-func (q *Queue) Awaits(session any) bool {
-	q.mu.Lock()
-	defer q.mu.Unlock()
-	return q.joined != nil && !q.joined[session]
-}
-
-// Start must be called once, when all sessions have joined.
-func (q *Queue) Start() { close(q.complete) }
-
-// Wait returns when the statement may run.
-func (t *Turn) Wait() {
+// Await returns a channel that is closed when the claim may run. If it is already running, it
+// first gives way to a waiting claim that precedes it.
+func (t *Ticket) Await() <-chan struct{} {
 	q := t.queue
-	for _, table := range t.Tables {
-		q.await(q.complete)
-		q.mu.Lock()
-		rivals := q.tables[table]
-		q.mu.Unlock()
-		for _, rival := range rivals {
-			if rival.Ended.Before(t.Ended) && (!rival.Commutes || !t.Commutes) {
-				q.await(rival.done)
-			}
-		}
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	q.remove(t)
+	at, _ := slices.BinarySearchFunc(q.waiting, t.Claim, func(x *Ticket, c Claim) int { return cmp.Or(x.compare(c), -1) })
+	if len(q.waiting) > 0 && t.admitted != nil && q.waiting[0].compare(t.Claim) == 0 {
+		at = 0
+	}
+	t.admitted = make(chan struct{})
+	q.waiting = slices.Insert(q.waiting, at, t)
+	q.admit()
+	return t.admitted
+}
+
+// Restored reports how long the claim's login and the restoration of its session have taken.
+func (t *Ticket) Restored(took time.Duration) {
+	q := t.queue
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	q.fastest = min(cmp.Or(q.fastest, took), took)
+	if took <= q.fastest*3/2 && minWindow+q.growth < maxWindow {
+		q.growth++
+		q.admit()
 	}
 }
 
-func (q *Queue) await(event <-chan struct{}) {
-	select {
-	case <-event:
-	case <-q.abandoned:
+// Leave ends the claim.
+func (t *Ticket) Leave() {
+	t.join.Do(func() { close(t.joined) })
+	q := t.queue
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	q.remove(t)
+	q.admit()
+	if len(q.running) == 0 {
+		q.waiting, q.running = nil, nil
+		q.growth, q.fastest = 0, 0
 	}
 }
 
-// Done lets the later statements run. It can be called repeatedly.
-func (t *Turn) Done() {
-	t.once.Do(func() {
-		t.queue.stalled.Reset(t.queue.stall)
-		close(t.done)
-	})
+// remove and admit need the queue's mu.
+func (q *Queue) remove(t *Ticket) {
+	if i := slices.Index(q.running, t); i >= 0 {
+		q.running = slices.Delete(q.running, i, i+1)
+	} else if i := slices.Index(q.waiting, t); i >= 0 {
+		q.waiting = slices.Delete(q.waiting, i, i+1)
+	}
+}
+
+func (q *Queue) admit() {
+	for len(q.waiting) > 0 && len(q.running) < minWindow+q.growth {
+		t := q.waiting[0]
+		q.waiting, q.running = q.waiting[1:], append(q.running, t)
+		close(t.admitted)
+	}
 }

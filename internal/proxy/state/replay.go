@@ -187,7 +187,7 @@ func (r *Replay) repeatAll(conn Replayer, claim Claim) (err error) {
 	times := r.startTimes(claim.Offset)
 	for i, turn := range claim.Join(statements) {
 		if err == nil {
-			err = r.repeat(conn, &r.steps[i], times[i], turn)
+			err = r.blame(&r.steps[i], r.repeat(conn, &r.steps[i], times[i], turn))
 		}
 		turn.Done()
 	}

@@ -51,13 +51,13 @@ func (r *Replay) examineTargets(server server) error {
 		p := &r.steps[i]
 		temporary.follow(p)
 		if p.stores && p.reads&statement.ReadsInsertID != 0 && !generated { // the value is from before the transaction
-			return ReplayStatement
+			return r.blame(p, ReplayStatement)
 		}
 		if err := r.checkDefaults(server, p, definitions, temporary); err != nil {
-			return err
+			return r.blame(p, err)
 		}
 		if p.upsert != nil && p.upsert.tableChanged && !statement.ConflictsInOneKey(definitions[p.access.Targets[0]], p.upsert.insert) {
-			return ReplayChanged
+			return r.blame(p, ReplayChanged)
 		}
 		if p.insert != nil && p.insertID != 0 && temporary[p.access.Targets[0]] == nil { // a new table generates the same IDs
 			// Another replayed statement can have generated the same value. Only a unique key detects that.

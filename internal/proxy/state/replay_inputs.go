@@ -56,7 +56,7 @@ func (r *Replay) CheckInputs(changes Changes, interrupted *Command, programs Pro
 		p := &r.steps[i]
 		names, after, logged := r.unlockedInputs(p)
 		if !logged || !unchanged(names, after) || !unchanged(p.procedures, p.position) {
-			return ReplayChanged
+			return r.blame(p, ReplayChanged)
 		}
 		if p.upsert != nil && !r.isolation.locksGaps() { // Run decides, when it has the table's definition
 			p.upsert.tableChanged = r.isolation != readCommitted || !unchanged(p.access.Names, p.position)

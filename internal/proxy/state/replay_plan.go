@@ -52,6 +52,8 @@ const lastValues = statement.ReadsRowCount | statement.ReadsDiagnostics | statem
 
 // PlanReplay examines the recorded statements of the lost transaction. The catalog of programs must be current.
 func (s *Session) PlanReplay(t *Transcript, programs Programs) (*Replay, ReplayFailure) {
+	t.suspect = nil
+	t.mode, t.caps = s.settings.mode, s.caps
 	_, fixedTime := s.settings.get("timestamp")
 	_, fixedID := s.settings.get("insert_id")
 	switch {
@@ -74,13 +76,14 @@ func (r *Replay) planSteps(programs Programs) bool {
 	defer r.rewind()()
 	independent := r.isolation == readCommitted || r.isolation == readUncommitted
 	var c Command
-	for _, recorded := range t.steps {
+	for i, recorded := range t.steps {
 		p := plannedStep{step: recorded}
 		restore := r.lend(recorded)
 		s.Describe(&c, t.bytes(recorded.payload))
 		ok := c.plan(&p, programs)
 		restore()
 		if !ok {
+			t.suspect = &t.steps[i]
 			return false
 		}
 		independent = independent && !p.stores && !p.access.Locks

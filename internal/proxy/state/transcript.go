@@ -4,37 +4,11 @@ import (
 	"slices"
 	"time"
 
+	"github.com/phxsql/phxsql/internal/mysql/sqltext"
 	"github.com/phxsql/phxsql/internal/mysql/wire"
 	"github.com/phxsql/phxsql/internal/proxy/protocol"
 	"github.com/phxsql/phxsql/internal/proxy/statement"
 )
-
-// ReplayFailure says why an open transaction was not continued on the next master. It is a metric label.
-type ReplayFailure string
-
-func (f ReplayFailure) Error() string { return "the transaction was not replayed: " + string(f) }
-
-// The reasons.
-const (
-	ReplayOff         ReplayFailure = "off"          // by the setting, or because a member does not support it
-	ReplayStatement   ReplayFailure = "statement"    // a command was not on the list of safe ones
-	ReplayError       ReplayFailure = "error"        // a statement had failed for a reason that may not recur
-	ReplayLimit       ReplayFailure = "limit"        // it exceeded a limit on size or time
-	ReplayDiffers     ReplayFailure = "differs"      // a response was not the same
-	ReplayLate        ReplayFailure = "late"         // other clients may have run since it was lost
-	ReplayRepeated    ReplayFailure = "repeated"     // it has lost a second master
-	ReplayInterrupted ReplayFailure = "interrupted"  // its running statement must not be repeated
-	ReplaySessionLost ReplayFailure = "session_lost" // its session could not migrate
-	ReplayChanged     ReplayFailure = "changed"      // a table may have changed that its locks did not protect
-	ReplayBlocked     ReplayFailure = "blocked"      // it waited for a lock of another replayed transaction
-	ReplaySnapshot    ReplayFailure = "snapshot"     // after its replay, a read could have shown that its snapshot is later
-)
-
-// ReplayFailures lists all reasons.
-var ReplayFailures = [...]ReplayFailure{
-	ReplayOff, ReplayStatement, ReplayError, ReplayLimit, ReplayDiffers, ReplayLate, ReplayRepeated, ReplayInterrupted, ReplaySessionLost,
-	ReplayChanged, ReplayBlocked, ReplaySnapshot,
-}
 
 const (
 	// A transaction is no longer recorded once its record or its responses exceed maxTranscript bytes.
@@ -53,12 +27,17 @@ type Transcript struct {
 	steps   []step
 	data    []byte
 	failure ReplayFailure // why the open transaction has no steps
+	culprit string        // the fingerprint of the statement that is the reason, if there is one
+	suspect *step         // the step that the replay is examining or running
+	mode    sqltext.Mode  // these two are the session's at the last plan, and decode the suspect
+	caps    uint32
 	start   *sessionPoint // the session before the first step of classSession; nil if there is none
 
 	texts, responses int // in bytes; texts counts what the steps keep alive, such as prepared statements
 
 	// These fields belong to the current command.
 	class        commandClass
+	text         string // the command no longer has it at its end
 	began        time.Time
 	digest       protocol.Digest
 	log          LogPositions
@@ -201,7 +180,7 @@ func (t *Transcript) Begin(c *Command, payload []byte, log LogPositions) (wantsP
 	if !tx.open() && t.failure != ReplayOff {
 		t.Discard("")
 	}
-	t.log = log
+	t.log, t.text = log, c.Executed()
 	before := c.point()
 	t.beginStatement(c.classify(), payload, &before)
 	if t.class.recorded() {
@@ -209,6 +188,7 @@ func (t *Transcript) Begin(c *Command, payload []byte, log LogPositions) (wantsP
 	}
 	if t.class == classLock && c.Analysis.Statements[0].Lock.Action != statement.Acquire && t.guarded() {
 		t.Discard(ReplayStatement) // the statements that the lock has protected would run again without it
+		t.culprit = c.summary()
 	}
 	c.beginBatch(payload)
 	if c.batch != nil && c.batch.mayUseTransaction() {
@@ -290,6 +270,15 @@ func (t *Transcript) End(c *Command, response protocol.Summary) {
 	if response.RowsSent == 1 && response.Code == 0 {
 		c.lockAnswered(t.digest.LastRow)
 	}
+	recording := t.failure == ""
+	t.end(c, response)
+	if recording && t.failure != "" {
+		t.culprit = summarize(t.text, c.Mode)
+	}
+	t.text = ""
+}
+
+func (t *Transcript) end(c *Command, response protocol.Summary) {
 	b := c.batch
 	c.batch = nil
 	if b != nil && c.session.tx.open() && response.Code == 0 && b.Answered == len(b.statements) && b.split() {
@@ -377,7 +366,10 @@ func (t *Transcript) Discard(why ReplayFailure) {
 	}
 	clear(t.steps)
 	t.steps, t.data = t.steps[:0], t.data[:0]
-	t.failure = why
+	if why != t.failure {
+		t.culprit = ""
+	}
+	t.failure, t.suspect = why, nil
 	t.start = nil
 	t.texts, t.responses = 0, 0
 }
@@ -385,15 +377,32 @@ func (t *Transcript) Discard(why ReplayFailure) {
 // Failure returns the reason why the open transaction is not being recorded, if there is one.
 func (t *Transcript) Failure() ReplayFailure { return t.failure }
 
-// TooSlow reports whether a replay is unlikely to fit into a recovery phase of the given length. Many short statements
-// may take longer than one, because their progress extends the phase.
-func (t *Transcript) TooSlow(phase time.Duration) bool {
-	var sum, longest time.Duration
-	for i := range t.steps {
-		sum += t.steps[i].took
-		longest = max(longest, t.steps[i].took)
+// TooSlow reports whether a replay is unlikely to fit into a recovery phase that waits for the given time without
+// progress. Many short statements may take longer than one, because each of them is progress.
+func (t *Transcript) TooSlow(patience time.Duration) bool {
+	if t.Empty() {
+		return false
 	}
-	return longest > phase/2 || sum > 2*phase
+	var sum time.Duration
+	slowest := &t.steps[0]
+	for i := range t.steps {
+		if sum += t.steps[i].took; t.steps[i].took > slowest.took {
+			slowest = &t.steps[i]
+		}
+	}
+	if slowest.took <= patience/2 && sum <= 2*patience {
+		return false
+	}
+	t.suspect = slowest
+	return true
+}
+
+// Began returns when the first recorded statement was sent, or the zero time.
+func (t *Transcript) Began() time.Time {
+	if t.Empty() {
+		return time.Time{}
+	}
+	return t.steps[0].began
 }
 
 // Empty reports whether no statement is recorded.

@@ -77,6 +77,22 @@ func EpochEnd(ctx context.Context, j *Journal, i paxos.Instance) (paxos.Instance
 	}
 }
 
+// EpochAfter returns the instance and the number of the epoch that follows the one containing
+// instance i. Both are 0 if the journal has not read its beginning.
+func EpochAfter(j *Journal, i paxos.Instance) (begin paxos.Instance, number uint64, err error) {
+	j.mu.Lock()
+	defer j.mu.Unlock()
+	begin, known := j.epochs.end(i)
+	switch {
+	case !known:
+		return 0, 0, fmt.Errorf("find the epoch after instance %d: %w", i, ErrTrimmed)
+	case begin == 0:
+		return 0, 0, nil
+	}
+	later := len(j.epochs) - 1 - slices.Index(j.epochs, begin)
+	return begin, j.classifier.epoch.Number - uint64(later), nil
+}
+
 // Commits lists the transactions that client connections committed on the master, in log order. It
 // covers the log positions between the parameters after and before, both exclusive. It omits void
 // transactions, and transactions whose GTID has a UUID other than the master's. The journal must

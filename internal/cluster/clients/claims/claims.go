@@ -12,6 +12,7 @@ import (
 	"github.com/phxsql/phxsql/internal/cluster/peers"
 	"github.com/phxsql/phxsql/internal/consensus/host"
 	"github.com/phxsql/phxsql/internal/mysql/sqladmin"
+	"github.com/phxsql/phxsql/internal/platform/retry"
 	"github.com/phxsql/phxsql/internal/proxy"
 	"github.com/phxsql/phxsql/internal/proxy/changes"
 	"github.com/phxsql/phxsql/internal/replication/entry"
@@ -19,13 +20,19 @@ import (
 	"github.com/phxsql/phxsql/paxos"
 )
 
-// callAwait runs Proxy.AwaitClaims for an epoch.
-var callAwait = peers.Declare[uint64, peers.Nothing]("client_await_claims")
+// callAwait runs Proxy.AwaitClaims for an epoch, for peers.AskLimit at most.
+var callAwait = peers.Declare[uint64, awaited]("client_await_claims")
+
+type awaited struct {
+	Pending bool `json:"pending,omitempty"` // the time is over, and claims remain
+}
 
 const (
 	// maxSilence is how long the phase waits for a sign of life from the previous master. A master that was lost
 	// silently still counts as alive when its successor begins.
 	maxSilence = 100 * time.Millisecond
+	// maxHandOver is the longest time from a switchover's last request to the target until its recovery phase.
+	maxHandOver = time.Minute
 	// maxRevoked limits the remembered revocations. At the limit, all earlier claims count as revoked.
 	maxRevoked = 500_000
 )
@@ -43,6 +50,10 @@ type Cluster struct {
 	mu        sync.Mutex
 	revoked   map[uint32]paxos.Instance // the position of each connection ID's last revocation
 	forgotten paxos.Instance            // the position up to which revocations are not known
+	expected  struct {                  // see ExpectSwitchover
+		epoch paxos.Instance
+		at    time.Time
+	}
 }
 
 // revocation is the text of an entry.Revocation.
@@ -52,12 +63,29 @@ type revocation struct {
 
 // Serve answers the other members' calls. It must be called before the transport starts.
 func (c *Cluster) Serve(p *proxy.Proxy) {
-	callAwait.Handle(c.Peers, func(ctx context.Context, _ paxos.NodeID, epoch uint64) (peers.Nothing, error) {
+	callAwait.Handle(c.Peers, func(ctx context.Context, _ paxos.NodeID, epoch uint64) (awaited, error) {
 		ctx, cancel := context.WithTimeout(ctx, peers.AskLimit)
 		defer cancel()
 		p.AwaitClaims(ctx, epoch)
-		return peers.Nothing{}, nil
+		return awaited{Pending: ctx.Err() != nil}, nil
 	})
+}
+
+// ExpectSwitchover is called when the master may be about to hand its role to this node.
+func (c *Cluster) ExpectSwitchover() {
+	epoch := c.Journal.Epoch().Instance
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.expected.epoch, c.expected.at = epoch, time.Now()
+}
+
+// IsPlanned implements proxy.Recovery.
+func (c *Cluster) IsPlanned(epoch uint64) bool {
+	c.mu.Lock()
+	expected := c.expected
+	c.mu.Unlock()
+	next, _, err := journal.EpochAfter(c.Journal, expected.epoch)
+	return err == nil && uint64(next) == epoch && time.Since(expected.at) < maxHandOver
 }
 
 // Received implements proxy.Recovery.
@@ -75,16 +103,25 @@ func (c *Cluster) LockWaiters(ctx context.Context) ([]uint64, error) {
 }
 
 // AwaitMembers implements proxy.Recovery.
-func (c *Cluster) AwaitMembers(ctx context.Context, epoch uint64) {
+func (c *Cluster) AwaitMembers(ctx context.Context, epoch uint64, planned bool) {
 	c.Peers.EachAlive(func(id paxos.NodeID) {
 		ctx, cancel := context.WithCancel(ctx)
 		defer cancel()
 		go func() {
-			if !c.responds(ctx, id) {
-				cancel()
+			if planned { // a busy member can be slow to answer a ping
+				_ = retry.Until(ctx, maxSilence, func() bool {
+					_, alive := c.Peers.Alive(id)
+					return !alive
+				})
+			} else if c.responds(ctx, id) {
+				return
 			}
+			cancel()
 		}()
-		_ = callAwait.Call(ctx, c.Peers, id, epoch, nil) // the claims of a member that fails are refused
+		for pending := true; pending; {
+			var r awaited
+			pending = callAwait.Call(ctx, c.Peers, id, epoch, &r) == nil && r.Pending // the claims of a member that fails are refused
+		}
 	})
 }
 
@@ -134,7 +171,10 @@ var errRevoked = errors.New("the previous master may have ended the session")
 
 // Successor implements proxy.Recovery.
 func (c *Cluster) Successor(ctx context.Context, position uint64, connection uint32) (uint64, error) {
-	epoch, err := journal.EpochEnd(ctx, c.Journal, paxos.Instance(position))
+	if err := c.Journal.Advance(ctx); err != nil {
+		return 0, err
+	}
+	epoch, _, err := journal.EpochAfter(c.Journal, paxos.Instance(position))
 	if err != nil {
 		return 0, err
 	}

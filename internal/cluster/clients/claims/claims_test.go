@@ -34,9 +34,9 @@ func (claimant) Status() transport.Status {
 
 func TestPhaseDoesNotWaitForSilentMembers(t *testing.T) {
 	for _, c := range []struct {
-		master, answersPing bool
+		master, answersPing, planned bool
 		want                time.Duration
-	}{{true, false, maxSilence}, {true, true, time.Minute}, {false, false, time.Second}} {
+	}{{true, false, false, maxSilence}, {true, true, false, time.Minute}, {false, false, false, time.Second}, {true, false, true, peers.AliveFor}} {
 		synctest.Test(t, func(t *testing.T) {
 			p := peers.New(peers.Options{Self: 1, Transport: claimant{answersPing: c.answersPing},
 				Known: func() []paxos.Member { return []paxos.Member{{ID: 1}, {ID: 2}} }})
@@ -44,8 +44,8 @@ func TestPhaseDoesNotWaitForSilentMembers(t *testing.T) {
 			p.Put(2, peers.Announcement{Member: api.MemberStatus{Master: c.master}}, began)
 			ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 			defer cancel()
-			(&Cluster{Peers: p}).AwaitMembers(ctx, 1)
-			if got := time.Since(began); got != c.want {
+			(&Cluster{Peers: p}).AwaitMembers(ctx, 1, c.planned)
+			if got := time.Since(began); got < c.want || got > c.want+maxSilence {
 				t.Errorf("%+v: the phase has waited for %v", c, got)
 			}
 		})

@@ -32,11 +32,16 @@ func TestRevokedConnectionHasNoSuccessor(t *testing.T) {
 	if err := c.Revoke(t.Context(), []uint32{revoked}); err != nil {
 		t.Fatal(err)
 	}
+	check("the epoch has not ended", first, other, 0, nil)
+	c.ExpectSwitchover()
 	second := beginEpoch(2)
 	third := beginEpoch(3)
 	check("revoked", first, revoked, 0, errRevoked)
 	check("another connection", first, other, second, nil)
 	check("the same ID on the next master", second, revoked, third, nil)
+	if !c.IsPlanned(second) || c.IsPlanned(third) {
+		t.Error("the switchover must count for the next epoch, and for no other")
+	}
 
 	if err := c.Append(t.Context(), entry.Revocation, []byte("{")); err != nil {
 		t.Fatal(err)

@@ -22,12 +22,14 @@ var (
 	callKeepHarm  = peers.Declare[[]api.HarmedSession, peers.Nothing]("client_keep_harm")
 )
 
-// migrationWait is how long a member waits for its sessions to migrate before it reports the harmed ones.
+// migrationWait is how long one call waits for a member's sessions to migrate.
 const migrationWait = 2 * time.Second
 
 type harmReport struct {
 	Sessions   []api.HarmedSession `json:"sessions"`
 	Incomplete []string            `json:"incomplete"`
+	// Progressing is set if sessions remain to migrate, and it is worth waiting for them.
+	Progressing bool `json:"progressing,omitempty"`
 }
 
 func (c *Clients) handleMigrations() {
@@ -53,21 +55,23 @@ func (m *Members) Detached(ctx context.Context, add func(proxy.Detached)) {
 }
 
 // Harmed returns the sessions of all members that a change of master has harmed since the given time, and the
-// reasons why there may be more.
+// reasons why there may be more. It waits for the sessions that are still migrating, as long as they make progress.
 func (c *Clients) Harmed(ctx context.Context, since time.Time) (all []api.HarmedSession, incomplete []string) {
-	if all, incomplete = c.collectHarmed(ctx, since); len(incomplete) > 0 {
-		return all, incomplete
+	for settled := false; ; {
+		var reports []harmReport
+		reports, incomplete = callHarmed.AskAll(ctx, c.peers, time.Since(since))
+		all = nil
+		progressing := false
+		for _, r := range reports {
+			all, incomplete = append(all, r.Sessions...), append(incomplete, r.Incomplete...)
+			progressing = progressing || r.Progressing
+		}
+		deadline, limited := ctx.Deadline()
+		if settled || (len(incomplete) > 0 && !progressing) || (limited && time.Until(deadline) < peers.AskLimit) {
+			return withoutRepeatedNotes(all), incomplete
+		}
+		settled = !progressing // one member's last sessions may have displaced readers after the master had answered
 	}
-	return c.collectHarmed(ctx, since) // one member's last sessions may have displaced readers after the master had answered
-}
-
-func (c *Clients) collectHarmed(ctx context.Context, since time.Time) (all []api.HarmedSession, incomplete []string) {
-	reports, incomplete := callHarmed.AskAll(ctx, c.peers, time.Since(since))
-	for _, r := range reports {
-		all = append(all, r.Sessions...)
-		incomplete = append(incomplete, r.Incomplete...)
-	}
-	return withoutRepeatedNotes(all), incomplete
 }
 
 func (c *Clients) onHarmed(ctx context.Context, _ paxos.NodeID, period time.Duration) (r harmReport, err error) {
@@ -78,7 +82,9 @@ func (c *Clients) onHarmed(ctx context.Context, _ paxos.NodeID, period time.Dura
 		return migrating == 0, nil
 	})
 	if migrating > 0 {
-		r.Incomplete = append(r.Incomplete, fmt.Sprintf("member %d: %d sessions have not migrated yet", c.self, migrating))
+		r.Progressing = c.proxy.MigrationsProgress()
+		r.Incomplete = append(r.Incomplete, fmt.Sprintf(
+			"member %d: %d sessions have not migrated yet, and can still be interrupted; see 'phxsql session interrupted' later", c.self, migrating))
 	}
 	here := c.HarmedHere(since)
 	r.Sessions, r.Incomplete = here.Harmed, append(r.Incomplete, here.Incomplete...)
@@ -99,6 +105,7 @@ func describeHarms(list []proxy.Harm) (described []api.HarmedSession) {
 	for _, h := range list {
 		s := api.HarmedSession{
 			Via: paxos.NodeID(h.Via), User: h.User, Work: h.Work, Closed: h.Closed, Uncertain: h.Uncertain, Resumes: h.Resumes, Reason: h.Reason,
+			At: h.At,
 		}
 		if h.Work == "" {
 			s.Client = h.Addr.String()

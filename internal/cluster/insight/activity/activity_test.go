@@ -17,6 +17,7 @@ import (
 	"github.com/phxsql/phxsql/internal/harness/testenv"
 	"github.com/phxsql/phxsql/internal/mysql/diagnostics"
 	"github.com/phxsql/phxsql/internal/proxy"
+	"github.com/phxsql/phxsql/internal/proxy/state"
 	"github.com/phxsql/phxsql/paxos"
 )
 
@@ -224,25 +225,52 @@ func TestMemoryUseIsBoundedInWorstCase(t *testing.T) {
 	}
 }
 
-// A node must report the session counts of a failover in only a few events, although it samples the
-// counts many times.
-func TestFailoverReportCountsMigratedAndClosedSessions(t *testing.T) {
-	var o sessionOutcomes
-	var stats proxy.Stats
-	list := []events.Event{{ID: "a", Kind: events.MasterStarted, Epoch: 1, Node: 1}, {ID: "b", Kind: events.MasterStarted, Epoch: 2, Node: 2, Peer: 1}}
-	for i := range 1000 {
-		master := api.MemberStatus{Master: i < 400 || i > 402, Epoch: uint64(1 + i/401)}
-		if i == 401 || i == 410 || i == 500 || i == 900 { // the outcome at 900 comes too late to be reported
-			stats.RW.Migrated += 2
-			stats.RW.NotMigrated[0]++
+// The master changes at the seconds 100 and 103, which are also the log positions of the epochs 2 and 3.
+func TestOutcomesAreReportedForTheChangeThatCausedThem(t *testing.T) {
+	second := 0
+	o := sessionOutcomes{epochAfter: func(left paxos.Instance) (paxos.Instance, uint64, error) {
+		for i, begin := range []paxos.Instance{100, 103} {
+			if left < begin && int(begin) <= second {
+				return begin, uint64(i + 2), nil
+			}
 		}
-		if e, due := o.observe(start.Add(time.Duration(i)*sampleEvery), []api.MemberStatus{master}, stats); due {
-			e.ID = strconv.Itoa(i)
+		return 0, 0, nil
+	}}
+	outcomes := map[int][]proxy.Outcome{
+		10:  {{Left: 9, Closed: state.Authentication}},                      // by a switchover that was canceled
+		95:  {{Left: 94, Reached: 95, Migrated: true}},                      // it has returned to the same master
+		99:  {{Left: 98, Closed: state.Transaction}},                        // by the drain
+		101: {{Left: 99, Replayed: true}, {Left: 99, Replayed: true}},       // the first of these is lost later
+		105: {{Left: 99, Closed: state.Lock}, {Left: 102, Replayed: true}}, // only the second belongs to the last change
+		900: {{Left: 99, RolledBack: state.ReplaySnapshot}},
+	}
+	for at := 106; at < 206; at++ {
+		outcomes[at] = []proxy.Outcome{{Left: 102, Reached: 104, Migrated: true, KeptLocks: at%2 == 0}}
+	}
+	var list []events.Event
+	for i := range paxos.NodeID(3) {
+		list = append(list, events.Event{ID: fmt.Sprint("started ", i), Kind: events.MasterStarted, Epoch: uint64(i + 1), Node: i + 1, Peer: i})
+	}
+	for ; second < 1000; second++ {
+		now := start.Add(time.Duration(second) * time.Second)
+		for i := range outcomes[second] {
+			outcomes[second][i].At = now
+		}
+		for _, e := range o.observe(now, []api.MemberStatus{{Master: true}}, outcomes[second]) {
+			e.ID = strconv.Itoa(len(list))
 			list = append(list, e)
 		}
 	}
-	accounts, rest := events.FailoverReports(list)
-	if len(list) != 5 || len(rest) != 0 || accounts[0].Sessions != nil || !strings.Contains(accounts[1].Text(), "6 migrated, 3 closed (transaction)") {
-		t.Errorf("%d events, %d unrelated:\n%s", len(list), len(rest), accounts[1].Text())
+	reports, rest := events.FailoverReports(list)
+	if len(list) > 25 || len(rest) != 0 || reports[0].Sessions != nil {
+		t.Fatalf("%d events, %d unrelated, and %v in the first epoch", len(list), len(rest), reports[0].Sessions)
+	}
+	for i, want := range []string{
+		"0 migrated, 1 closed (lock), 1 closed (transaction); open transactions: 1 continued, 1 rolled back (snapshot)",
+		"100 migrated (50 with named locks); open transactions: 1 continued",
+	} {
+		if got := reports[i+1].Sessions.String(); got != want {
+			t.Errorf("epoch %d: %s, want %s", i+2, got, want)
+		}
 	}
 }

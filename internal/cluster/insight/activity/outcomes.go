@@ -1,68 +1,81 @@
 package activity
 
 import (
+	"maps"
 	"slices"
 	"time"
 
 	"github.com/phxsql/phxsql/internal/admin/api"
 	"github.com/phxsql/phxsql/internal/admin/events"
 	"github.com/phxsql/phxsql/internal/proxy"
-	"github.com/phxsql/phxsql/internal/proxy/state"
+	"github.com/phxsql/phxsql/paxos"
 )
 
-// reportAfter holds the delays, counted from a change of master, at which a node reports the
-// outcomes of its client sessions (migrated or closed). There are several reports, because idle
-// sessions may migrate late.
-var reportAfter = []time.Duration{2 * time.Second, 30 * time.Second, 10 * time.Minute}
+// longestDrain is how long before the end of its master's service a session can be closed for a
+// switchover. If the master serves for longer, the session has not been lost to a change of master.
+const longestDrain = 30 * time.Second
 
-// sessionOutcomes reports how many client sessions migrated or were closed at each change of
-// master. It turns the proxy's counters into a few records for the cluster's event history.
+// sessionOutcomes turns the outcomes of this node's sessions into a few events for the cluster's
+// history. An outcome belongs to the epoch after the one that the session has left, however late
+// it occurs.
 type sessionOutcomes struct {
-	epoch    uint64
-	since    time.Time
-	reports  int
-	reported proxy.Stats
+	epochAfter func(paxos.Instance) (begin paxos.Instance, number uint64, err error)
+
+	early      []proxy.Outcome                    // their next epoch has not begun
+	unreported map[uint64]*events.SessionOutcomes // by epoch
+	newest     uint64                             // the newest epoch with an outcome
+	reports    int                                // since that epoch has got its first outcome
+	reported   time.Time
 }
 
-// observe reads the proxy's counters, and returns an event if it is time to report the session
-// outcomes.
-func (o *sessionOutcomes) observe(now time.Time, members []api.MemberStatus, stats proxy.Stats) (events.Event, bool) {
-	i := slices.IndexFunc(members, func(m api.MemberStatus) bool { return m.Master })
-	if i < 0 {
-		return events.Event{}, false
-	}
-	if members[i].Epoch != o.epoch {
-		o.epoch = members[i].Epoch
-		o.since = now
-		o.reports = 0
-	}
-	if o.reports == len(reportAfter) {
-		o.reported = stats // discard the new counts, because the last change of master is too long ago to have caused them
-		return events.Event{}, false
-	}
-	if now.Sub(o.since) < reportAfter[o.reports]-sampleEvery/2 {
-		return events.Event{}, false
-	}
-	before := &o.reported
-	s := events.SessionOutcomes{
-		Migrated:   stats.RW.Migrated - before.RW.Migrated,
-		Closed:     increases(state.Reasons[:], before.RW.NotMigrated[:], stats.RW.NotMigrated[:]),
-		KeptLocks:  stats.Replays.LocksMoved - before.Replays.LocksMoved,
-		Replayed:   stats.Replays.Continued - before.Replays.Continued,
-		RolledBack: increases(state.ReplayFailures[:], before.Replays.RolledBack[:], stats.Replays.RolledBack[:]),
-	}
-	o.reports, o.reported = o.reports+1, stats
-	changed := s.Migrated > 0 || len(s.Closed) > 0 || s.Replayed > 0 || len(s.RolledBack) > 0
-	return events.Event{Kind: events.SessionsMoved, Epoch: o.epoch, Sessions: &s}, changed
-}
-
-// increases returns the counters that have grown, by reason.
-func increases[Reason ~string](reasons []Reason, before, after []uint64) map[string]uint64 {
-	grown := map[string]uint64{}
-	for i, reason := range reasons {
-		if n := after[i] - before[i]; n > 0 {
-			grown[string(reason)] = n
+// observe adds new outcomes, and returns the events that are due. Each further event waits longer.
+func (o *sessionOutcomes) observe(now time.Time, members []api.MemberStatus, outcomes []proxy.Outcome) (due []events.Event) {
+	serves := slices.ContainsFunc(members, func(m api.MemberStatus) bool { return m.Master })
+	o.early = slices.DeleteFunc(append(o.early, outcomes...), func(x proxy.Outcome) bool {
+		begin, epoch, err := o.epochAfter(paxos.Instance(x.Left))
+		switch {
+		case err != nil:
+		case begin == 0:
+			return serves && now.Sub(x.At) > longestDrain
+		case x.Reached == 0 || x.Reached >= uint64(begin): // otherwise the session has returned to the same master
+			o.add(epoch, x)
 		}
+		return true
+	})
+	if len(o.unreported) == 0 || now.Sub(o.reported) < time.Duration(o.reports)*sampleEvery {
+		return nil
 	}
-	return grown
+	for _, epoch := range slices.Sorted(maps.Keys(o.unreported)) {
+		due = append(due, events.Event{Kind: events.SessionsMoved, Epoch: epoch, Sessions: o.unreported[epoch]})
+	}
+	o.unreported = nil
+	o.reports, o.reported = o.reports+1, now
+	return due
+}
+
+func (o *sessionOutcomes) add(epoch uint64, x proxy.Outcome) {
+	if epoch > o.newest {
+		o.newest, o.reports = epoch, 0
+	}
+	if o.unreported == nil {
+		o.unreported = map[uint64]*events.SessionOutcomes{}
+	}
+	s := o.unreported[epoch]
+	if s == nil {
+		s = &events.SessionOutcomes{Closed: map[string]uint64{}, RolledBack: map[string]uint64{}}
+		o.unreported[epoch] = s
+	}
+	switch {
+	case x.Migrated:
+		s.Migrated++
+	case x.Closed != "":
+		s.Closed[string(x.Closed)]++
+	case x.Replayed:
+		s.Replayed++
+	default:
+		s.RolledBack[string(x.RolledBack)]++
+	}
+	if x.KeptLocks {
+		s.KeptLocks++
+	}
 }

@@ -70,6 +70,8 @@ type Options struct {
 	// CommitTime returns the 95th percentile of the recent waits for a quorum.
 	CommitTime func() time.Duration
 	Record     func(events.Event)
+	// EpochAfter is journal.EpochAfter.
+	EpochAfter func(paxos.Instance) (begin paxos.Instance, number uint64, err error)
 	// Dir is the directory for the saved history. Its parent must exist.
 	Dir    string
 	Keys   *keystore.Store
@@ -159,7 +161,7 @@ func (r *Recorder) Run(ctx context.Context) {
 		})
 	}
 	var queries uint64
-	var outcomes sessionOutcomes
+	outcomes := sessionOutcomes{epochAfter: r.o.EpochAfter}
 	var reads readWindow
 	finished := statementWindow{{Start: r.started}}
 	last := r.started
@@ -183,7 +185,7 @@ func (r *Recorder) Run(ctx context.Context) {
 		r.split.Store(split)
 		if st, err := r.o.Status(ctx); err == nil {
 			r.addLoad(now, st.Members)
-			if e, due := outcomes.observe(now, st.Members, stats); due {
+			for _, e := range outcomes.observe(now, st.Members, r.o.Proxy.TakeOutcomes()) {
 				r.o.Record(e)
 			}
 		}
