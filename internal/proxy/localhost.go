@@ -63,10 +63,10 @@ func (s *session) isLoopbackClient() bool {
 
 // accountsAt returns the accounts that a user name can log in to at the target of route r, or nil
 // if they cannot be read. The read-only port prefers the local server, because that port must work
-// without a master.
+// without a master. While that server is unavailable, the port asks the master.
 func (pt *port) accountsAt(r Route, user string) []credential.Account {
 	p := pt.proxy
-	if p.opt.LocalCredentials == nil || (pt.rw && r.Kind != RouteLocal) {
+	if p.opt.LocalCredentials == nil || (r.Kind != RouteLocal && (pt.rw || !p.hasLocalReads())) {
 		return p.accountsOf(user).accounts
 	}
 	return p.localAccounts(user).accounts

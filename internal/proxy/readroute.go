@@ -16,12 +16,17 @@ import (
 // the handshake ID. This node only relays. An open session stays on its server when the route
 // changes.
 
+// forwardGrace is how long after the loss of the local server a new session waits for a forwarding
+// target. A pool reconnects at once, which is before the node has chosen that target.
+const forwardGrace = 500 * time.Millisecond
+
 // readRoute holds the two inputs that determine the route of the read-only port: whether the local
 // server is available, and the forwarding target.
 type readRoute struct {
 	mu          sync.Mutex
 	local       Route     // Local, or None with the reason why the local server is unavailable
 	opened      time.Time // when the local server last became available
+	closed      time.Time // when it last became unavailable
 	pausedUntil time.Time // new sessions on the local server wait until then; see DisconnectBlocker
 	forward     string    // the read-only port to which new sessions go; "" for the local server
 }
@@ -35,6 +40,9 @@ func (p *Proxy) SetLocal(ok bool, reason string) {
 	p.changeReadRoute(func(r *readRoute) {
 		switch {
 		case !ok:
+			if r.local.Kind == RouteLocal {
+				r.closed = time.Now()
+			}
 			r.local = None(reason)
 		case r.local.Kind != RouteLocal:
 			r.local = Local()
@@ -88,14 +96,33 @@ func (p *Proxy) localReads() (Route, time.Duration) {
 	return r.local, time.Since(r.opened)
 }
 
-// connectReads implements session.connect for the read-only port. A session of that port does not
-// wait for a route. If the port forwards sessions to another member, and that member is unreachable
-// or refuses the session, the session uses the local server.
+// hasLocalReads reports whether the local server may serve the read-only port.
+func (p *Proxy) hasLocalReads() bool {
+	local, _ := p.localReads()
+	return local.Kind == RouteLocal
+}
+
+// awaitForwarding waits for a new route during forwardGrace. It reports whether to try again.
+func (s *session) awaitForwarding(w resolvedRoute) bool {
+	r := &s.port.proxy.readRoute
+	r.mu.Lock()
+	left := forwardGrace - time.Since(r.closed)
+	r.mu.Unlock()
+	return left > 0 && await(w.changed, s.done, left)
+}
+
+// connectReads implements session.connect for the read-only port. A session of that port waits for
+// a route only during forwardGrace. If the port forwards sessions to another member, and that
+// member is unreachable or refuses the session, the session uses the local server.
 func (s *session) connectReads(hold time.Duration) ([]byte, bool) {
 	p := s.port.proxy
 	for localOnly, limit := false, time.Now().Add(hold); ; {
-		w := s.port.routeFor(localOnly || s.forwarded())
+		mayForward := !localOnly && !s.forwarded()
+		w := s.port.routeFor(!mayForward)
 		if w.route.Kind == RouteNone {
+			if mayForward && s.awaitForwarding(w) {
+				continue
+			}
 			s.refuse(errors.New(w.route.Reason), false, hold)
 			return nil, false
 		}

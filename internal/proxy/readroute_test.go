@@ -116,6 +116,18 @@ func TestReadOnlyPortForwardsNewSessions(t *testing.T) {
 	}
 }
 
+// A pool reconnects as soon as the local server is lost, before the node has chosen another member.
+func TestNewSessionWaitsForForwardingTarget(t *testing.T) {
+	r := startReadNodes(t)
+	a := r.all[0]
+	a.SetLocal(false, "the server does not respond")
+	a.changeReadRoute(func(r *readRoute) { r.closed = time.Now().Add(testLimit) }) // so that the grace period outlasts a slow test
+	c := &testClient{tb: t, conn: dial(t, a.ro)}
+	testenv.Eventually(t, "the session has begun", func() bool { return len(a.Proxy.ro.all()) == 1 })
+	a.ForwardReads(r.all[1].ro)
+	c.logIn("sha2", "sha2")
+}
+
 // A driver cancels a statement with the ID from the handshake, through a connection that can reach any member.
 func TestKillFindsForwardedReadOnlySession(t *testing.T) {
 	r := startReadNodes(t)
