@@ -300,7 +300,7 @@ func (a *Agent) checkMembership() error {
 // the proxy's clients.
 func (a *Agent) buildProxy() (*gates, error) {
 	a.frontend.attach(a.db.Server, a.peers, a.keys)
-	a.frontend.cacheAccounts(accountLog{a})
+	a.frontend.cacheAccounts(accountLog{a}, func() bool { return a.loop.Last().Stalled() })
 	a.frontend.passwords = openPasswords(a)
 	a.lockouts = newLockouts(a)
 	g := &gates{addr: a.peers.RWAddr, importSource: a.routeToSource,
@@ -398,6 +398,7 @@ func (a *Agent) buildControlLoop(g *gates) {
 			s, err := proc.StatOf(a.db.PID())
 			return s.Busy, err == nil
 		},
+		Threads:    func() proc.ThreadStates { return proc.StatesOf(a.db.PID()) },
 		Restarting: a.db.restarting, StallsFollow: a.incidents.StallsFollow,
 		HasData: a.db.Data.Initialized() || a.db.Data.Damaged() != nil, Unverified: a.db.Data.Unverified() || unproved, FromLog: unproved,
 	})

@@ -2,6 +2,7 @@ package agent
 
 import (
 	"context"
+	"errors"
 
 	"github.com/phxsql/phxsql/internal/cluster/clients/accountcache"
 	"github.com/phxsql/phxsql/internal/cluster/clients/lockout"
@@ -30,8 +31,12 @@ func (d *frontend) serveCredentials() func(context.Context, string) ([]credentia
 }
 
 // cacheAccounts creates the caches of what the proxy reads from this node's server before a login.
-func (d *frontend) cacheAccounts(log accountcache.Log) {
+// No login waits for the accounts of a stalled server.
+func (d *frontend) cacheAccounts(log accountcache.Log, stalled func() bool) {
 	d.credentials = accountcache.New(log, func(ctx context.Context, user string) ([]credential.Account, error) {
+		if stalled() {
+			return nil, errors.New("read the accounts: mysqld does not respond")
+		}
 		return account.Credentials(ctx, d.db.DB(), user)
 	})
 	d.wantsTLS = accountcache.New(log, d.db.Accounts.WantsTLS)

@@ -833,6 +833,7 @@ const groups = {
     returned: ["Returned", "重新上线"],
     discarded: ["Rolled back", "回滚"],
     crashed: ["mysqld crashed", "mysqld 崩溃"],
+    hung_server_killed: ["Hung mysqld restarted", "重启挂起的 mysqld"],
     node_crashed: ["Node crashed", "节点崩溃"],
     failure_examined: ["Failure examined", "故障分析"],
     statement_refused: ["Statement refused", "语句被拒绝"],

@@ -23,7 +23,9 @@ import (
 // such text is redacted unless the problem's declaration, telemetry.IsPublicKey or the lists below
 // mark it as safe.
 var (
-	publicKinds  = []events.Kind{events.Repaired, events.Outvoted, events.ReaderLost, events.VirtualIPAcquired, events.StatementRefused, events.StatementEnded}
+	publicKinds = []events.Kind{
+		events.Repaired, events.Outvoted, events.ReaderLost, events.VirtualIPAcquired, events.StatementRefused, events.StatementEnded, events.HungServerKilled,
+	}
 	publicCauses = []events.Cause{
 		events.CauseSwitchover, events.CauseStop, events.CauseLease, events.CauseAgentDied, events.CauseMachineDown, events.CauseSilent,
 		events.CauseNotRunning, events.CauseUnreachable, events.CauseFirst, events.CauseUnknown, events.CauseNamedSuccessor,

@@ -60,6 +60,36 @@ func readIO(p procfs.Proc, err error) (procfs.ProcIO, error) {
 	return p.IO()
 }
 
+// ThreadStates summarizes the scheduling states of the threads of a process.
+type ThreadStates uint8
+
+// The summaries of the states.
+const (
+	Active    ThreadStates = iota // a thread runs, waits for a CPU or a disk, or is held by a debugger
+	Asleep                        // all threads wait for an event, such as a lock, a timer or a packet
+	Suspended                     // a signal has stopped the process
+)
+
+// StatesOf returns what the threads of a process are doing, or Active if that is unknown.
+func StatesOf(pid int) ThreadStates {
+	threads, err := procfs.AllThreads(pid)
+	if err != nil {
+		return Active
+	}
+	states := Asleep
+	for _, thread := range threads {
+		switch s, err := thread.Stat(); {
+		case err != nil: // the thread has exited
+			return Active
+		case s.State == "T":
+			states = Suspended
+		case s.State != "S":
+			return Active
+		}
+	}
+	return states
+}
+
 // Exiting reports whether a process has begun to exit, or is gone.
 func Exiting(pid int) bool {
 	stat, err := StatOf(pid)

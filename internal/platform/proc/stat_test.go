@@ -2,12 +2,16 @@ package proc
 
 import (
 	"os"
+	"os/exec"
 	"strings"
+	"syscall"
 	"testing"
 	"testing/fstest"
 	"time"
 
 	"github.com/prometheus/procfs"
+
+	"github.com/phxsql/phxsql/internal/harness/testenv"
 )
 
 func TestParseProcStat(t *testing.T) {
@@ -32,6 +36,22 @@ func TestParseProcStat(t *testing.T) {
 	}
 	if _, err := StatOf(-1); err == nil {
 		t.Error("no error for an invalid PID")
+	}
+}
+
+func TestThreadStates(t *testing.T) {
+	sleep := exec.CommandContext(t.Context(), "sleep", "600")
+	if err := sleep.Start(); err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { _ = sleep.Wait() }) // the end of the test kills it
+	testenv.Eventually(t, "the process sleeps", func() bool { return StatesOf(sleep.Process.Pid) == Asleep })
+	if err := sleep.Process.Signal(syscall.SIGSTOP); err != nil {
+		t.Fatal(err)
+	}
+	testenv.Eventually(t, "the process is suspended", func() bool { return StatesOf(sleep.Process.Pid) == Suspended })
+	if own, unknown := StatesOf(os.Getpid()), StatesOf(-1); own != Active || unknown != Active {
+		t.Errorf("this process: %v; an invalid PID: %v", own, unknown)
 	}
 }
 

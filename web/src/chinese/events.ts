@@ -7,6 +7,7 @@ export const events: Record<string, string> = {
   returned: "节点进程在担任主库期间退出，现已重新启动。",
   discarded: "回滚了未经多数派确认的事务。",
   crashed: "mysqld 异常退出。",
+  hung_server_killed: "mysqld 既无响应也不工作，节点已将其终止并重启。",
   node_crashed: "节点进程未经正常关闭而终止，现已重新启动。",
   failure_examined: "节点记录了故障发生时的情况。",
   statement_refused: "某条语句已使两个 mysqld 崩溃，自动规则暂时拒绝该语句。",

@@ -45,7 +45,7 @@ export const problems: Record<string, readonly [meaning: string, remedy: string]
   duplicate_node: ["两台运行中的机器使用同一个 node.id。先连上的可能是副本，因此两台都会报告。", "保留地址与 'phxsql member list' 一致的那台。停止另一台，将它派生为独立集群，或用新 ID 和空数据目录重新加入。"],
   engine_crashed: ["mysqld 异常退出，或无法启动。", "查看 mysqld 的错误日志 DATA_DIR/mysqld/error.log，并排除原因。节点会重启 mysqld，并重建损坏的数据。"],
   engine_outdated: ["该 MySQL 版本已过时、维护期很短或未经测试。", "安装 MySQL LTS 大版本的最新构建。"],
-  engine_stalled: ["mysqld 持续 6 秒无响应；若它不消耗 CPU 时间，则为 health.stall_limit。", "检查数据盘和 mysqld 的 processlist。若 mysqld 一直无响应，请终止该进程，节点会重新启动它。"],
+  engine_stalled: ["mysqld 持续 6 秒无响应；若它不消耗 CPU 时间，则为 health.stall_limit。", "节点会重启不再工作的 mysqld。若该异常持续存在，请检查机器负载、数据盘和 mysqld 的 processlist。"],
   events_off: ["主库上的定时事件没有运行。", "如果 engine.run_events 为 false，请执行 'phxsql config set engine.run_events true'；其他情况节点会自动重试。设为只读的数据库须先恢复可写，其中的事件才能启用。"],
   files_near_limit: ["节点或 mysqld 的文件描述符已用到 80%。", "调高打开文件数的上限（服务的 LimitNOFILE），或调低 proxy.max_connections。"],
   frequent_failovers: ["主库在 10 分钟内至少发生了三次故障。", "'phxsql why' 会显示原因和当时正在执行的语句。如果是某条语句所致，可用 'phxsql rule add' 拒绝它。"],

@@ -77,6 +77,9 @@ func (l *loop) execute(a decide.Action) {
 		l.o.Consensus.SetCandidacy(a.Candidacy.Electable, a.Candidacy.Delay)
 		l.lead.setCandidacy(a.Candidacy)
 	case decide.KillEngine:
+		if l.health.hang.hung {
+			l.report.killedHung(l.lead.epoch.Newest, l.health.silent)
+		}
 		l.kill(a.Reason)
 	case decide.ProposeEpoch:
 		l.proposeEpoch(a.Number)

@@ -31,6 +31,7 @@ type healthState struct {
 	// startBusy is the CPU time that a restarting server had used at the previous check.
 	startBusy time.Duration
 	tolerated time.Duration // how long tolerateStalls has been accepting the current stall
+	hang      hangWatch
 	begun     time.Time
 	probation decide.Probation
 	lastUnfit string // the last problem that made this node unable to lead
@@ -39,10 +40,14 @@ type healthState struct {
 // answered records that the server has responded.
 func (h *healthState) answered() { h.silent = 0 }
 
+// refused records that a poll has failed although the server has responded, so that it is not hung.
+func (h *healthState) refused() { h.hang = hangWatch{} }
+
 // refresh rebuilds the list of the node's health problems. The parameter runs is true if mysqld is
 // running. The duration is the time since the last call, not counting any time for which this
 // process was suspended.
 func (h *healthState) refresh(o *Options, runs bool, passed time.Duration, now time.Time) {
+	lasts := h.stalled() > 0 // a stall does not end because the server uses CPU time again
 	h.list = nil
 	if o.DiskFull != nil && o.DiskFull() {
 		h.list = append(h.list, decide.Problem{
@@ -50,7 +55,7 @@ func (h *healthState) refresh(o *Options, runs bool, passed time.Duration, now t
 			Reason: "the log disk has no space for the next segment",
 		})
 	}
-	if h.hung(o, runs, passed) {
+	if h.hung(o, runs, passed) || (lasts && h.silent > 0) {
 		h.list = append(h.list, decide.Problem{
 			Name: problem.EngineStalled, Severe: true,
 			Reason: "mysqld has not responded for " + h.silent.Truncate(time.Second).String(),
@@ -61,6 +66,7 @@ func (h *healthState) refresh(o *Options, runs bool, passed time.Duration, now t
 	}
 	h.tolerateStalls(o, passed)
 	h.updateProbation(now)
+	h.watchStall(o, passed)
 }
 
 // tolerateStalls keeps a slow server in its role for stallGrace, if the last masters have stalled too. The

@@ -2,13 +2,17 @@ package control
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"log/slog"
 	"sync/atomic"
 	"time"
 
 	"github.com/phxsql/phxsql/internal/cluster/failover/decide"
+	"github.com/phxsql/phxsql/internal/cluster/verify/errant"
+	"github.com/phxsql/phxsql/internal/mysql/wire"
 	"github.com/phxsql/phxsql/internal/platform/notify"
+	"github.com/phxsql/phxsql/internal/platform/problem"
 	"github.com/phxsql/phxsql/internal/platform/retry"
 	"github.com/phxsql/phxsql/internal/platform/telemetry"
 )
@@ -140,6 +144,7 @@ func (l *loop) view() decide.View {
 		Busy: l.work.busy, Failed: l.work.at(l.now),
 		Switch: l.requests.at(l.now), Stopping: l.requests.stopping,
 	}
+	v.Engine.Stalled, v.Engine.Hung = l.health.has(problem.EngineStalled), l.health.hang.hung
 	if v.Stopping {
 		v.StopLeft = until(l.requests.stopAt, l.now)
 	}
@@ -183,6 +188,9 @@ func (l *loop) observed(run, steps int, o Observation, err error) {
 	}
 	if err != nil {
 		l.log.Debug("mysqld does not respond", telemetry.KeyError, err)
+		if wire.IsServerError(err) || errors.Is(err, errant.ErrReused) {
+			l.health.refused()
+		}
 		return
 	}
 	now := time.Now()

@@ -8,6 +8,7 @@ import (
 	"github.com/phxsql/phxsql/internal/cluster/failover/decide"
 	"github.com/phxsql/phxsql/internal/cluster/peers"
 	"github.com/phxsql/phxsql/internal/mysql/gtid"
+	"github.com/phxsql/phxsql/internal/platform/proc"
 	"github.com/phxsql/phxsql/paxos"
 )
 
@@ -201,6 +202,9 @@ type Options struct {
 	DiskFull func() bool
 	// Busy returns the CPU time that the server has used. Busy is nil if HealthChecks is nil.
 	Busy func() (time.Duration, bool)
+	// Threads returns what the server's threads are doing. If it is nil, a hung server is not
+	// restarted. It requires Busy.
+	Threads func() proc.ThreadStates
 	// StallsFollow reports whether the last masters have stalled one after the other. May be nil.
 	StallsFollow func() bool
 	// Restarting reports whether the server is restarting as part of a promotion. May be nil.

@@ -216,6 +216,14 @@ func (r *reports) unable(h *healthState, epoch uint64) {
 	r.unfit = names
 }
 
+// killedHung records that this node kills its server, which has not responded for the given time.
+func (r *reports) killedHung(epoch uint64, silent time.Duration) {
+	r.record(events.Event{
+		Kind: events.HungServerKilled, Epoch: epoch,
+		Reason: fmt.Sprintf("mysqld has not responded for %v and does no work, so the node restarts it", silent.Truncate(time.Second)),
+	})
+}
+
 // judge determines, through Reporter.ResolveInDoubt, which in-doubt transactions of a crashed or
 // killed mysqld were committed. The parameter engine is the server's GTID set, or nil if it is
 // unknown.

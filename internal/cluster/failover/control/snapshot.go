@@ -74,6 +74,9 @@ func (s *Snapshot) announcedState() announcedState {
 // Serves reports whether this node is the master and admits clients. The snapshot may be nil.
 func (s *Snapshot) Serves() bool { return s != nil && s.View.Gate == decide.GateOpen }
 
+// Stalled reports whether the node has the problem engine_stalled. The snapshot may be nil.
+func (s *Snapshot) Stalled() bool { return s != nil && s.View.Engine.Stalled }
+
 // InMode reports whether this node is the serving master, and its server is in the given mode:
 // read-only if the parameter is true, and writable otherwise.
 func (s *Snapshot) InMode(readOnly bool) bool {

@@ -95,13 +95,14 @@ func (p *plan) kill(reason string) {
 }
 
 // guard plans the actions that safety requires: it stops serving clients (closes the gate), and
-// kills a server that may hold in-doubt transactions. It runs first and depends on no other step.
+// kills a server that is hung or may hold in-doubt transactions. It runs first and depends on no
+// other step.
 func (p *plan) guard() {
 	v := p.v
 	if reason := v.closeReason(); reason != "" {
 		p.closeGate(reason)
 	}
-	if v.Engine.State != EngineRunning || !v.Engine.Dirty {
+	if v.Engine.State != EngineRunning {
 		return
 	}
 	if reason := v.killReason(); reason != "" {
@@ -148,9 +149,12 @@ func (v *View) closeReason() string {
 	return ""
 }
 
-// killReason returns why a server that may hold in-doubt transactions must be killed, or "".
+// killReason returns why the running server must be killed, or "".
 func (v *View) killReason() string {
 	switch {
+	case v.Engine.Hung:
+		return "the server is hung"
+	case !v.Engine.Dirty: // the other reasons concern in-doubt transactions
 	case !v.Lead.Self:
 		return "leadership is lost"
 	case v.Tail != TailAttached:
@@ -346,8 +350,8 @@ func (p *plan) stop() {
 	}
 }
 
-// reads opens or closes the read-only port. The port is open only while the server runs and its
-// data is trusted: the data may lag, but must not be unverified, differ from the master's or
+// reads opens or closes the read-only port. The port is open only while the server responds and
+// its data is trusted: the data may lag, but must not be unverified, differ from the master's or
 // include errant transactions.
 func (p *plan) reads() {
 	v := p.v
@@ -359,6 +363,8 @@ func (p *plan) reads() {
 		reason = "this node is stopping"
 	case v.Engine.State != EngineRunning:
 		reason = "the server is not running"
+	case v.Engine.Stalled:
+		reason = "the server does not respond"
 	case v.Engine.Errant != "":
 		reason = "the server has diverged"
 	case v.Rebuild.Differs != "":

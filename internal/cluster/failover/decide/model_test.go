@@ -67,6 +67,10 @@ func (m *model) engineGone() {
 	e.Events = false
 	e.Applied = false
 	e.Fenced = false
+	if e.Stalled {
+		e.Stalled, e.Hung = false, false
+		m.v.Health = nil
+	}
 }
 
 // done makes the slow action in progress succeed.
@@ -211,6 +215,14 @@ func (m *model) setMore(key, val string, n uint64, yes bool, d time.Duration) er
 		v.Engine.Lagging = d
 	case "still":
 		v.Engine.StalledFor = d
+	case "stalled":
+		v.Engine.Stalled = yes
+		v.Health = nil
+		if yes {
+			v.Health = []Problem{{Name: "engine_stalled", Reason: "mysqld has not responded", Severe: true}}
+		}
+	case "hung":
+		v.Engine.Hung = yes
 	case "stranded":
 		v.Engine.StuckAfterDiskFull = yes
 	case "errant":

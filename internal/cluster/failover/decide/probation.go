@@ -40,7 +40,12 @@ func (p *Probation) Note(now time.Duration, fit bool) time.Duration {
 		p.unfit = true
 		p.Times++
 	}
-	length := min(LongestProbation, FirstProbation<<min(p.Times-1, 10))
+	length := p.Period()
 	p.until, p.forget = now+length, now+length+forgetAfter
 	return length
+}
+
+// Period returns the full length of the latest probation.
+func (p *Probation) Period() time.Duration {
+	return min(LongestProbation, FirstProbation<<min(max(p.Times-1, 0), 10))
 }

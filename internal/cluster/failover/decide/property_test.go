@@ -40,6 +40,7 @@ func anyView(t *rapid.T) View {
 			Writable: yes(t, "writable"), Events: yes(t, "events"), Dirty: yes(t, "dirty"),
 			Applied: yes(t, "applied"), Behind: uint64(rapid.IntRange(0, 9000).Draw(t, "behind")), Lagging: left(t, "lagging"),
 			StuckAfterDiskFull: yes(t, "stranded"), Fenced: yes(t, "fenced"),
+			Stalled: rapid.IntRange(0, 5).Draw(t, "stalled") == 0, Hung: rapid.IntRange(0, 9).Draw(t, "hung") == 0,
 			Errant: rapid.SampledFrom([]string{"", "", "", "x:1"}).Draw(t, "errant"),
 		},
 		Tail: pick[Tail](t, "tail", 3), Gate: pick[Gate](t, "gate", 3), Drained: yes(t, "drained"), Reads: yes(t, "reads"),

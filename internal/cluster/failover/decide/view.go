@@ -145,6 +145,10 @@ type Engine struct {
 	// StartFailed is set if the most recent start has failed. That also counts as a crash.
 	StartFailed bool
 
+	// Stalled is set while the server runs but does not respond. Hung is also set if it does no
+	// work either, so that only a restart can help.
+	Stalled, Hung bool
+
 	Replica      ReplicaState
 	ReplicaError string
 	// Retrying means that the applier has failed on a transaction imported from an external server.
