@@ -63,7 +63,7 @@ its latest interruption.`,
 		_, err := fmt.Fprint(w, cmp.Or(harm.DescribeHistory(), "no session was interrupted\n"))
 		return err
 	})
-	cmd.Flags().DurationVar(&query.Last, "last", time.Hour, "how far to look back")
+	cmd.Flags().DurationVar(&query.Last, "last", time.Hour, "period to look back")
 	return cmd
 }
 

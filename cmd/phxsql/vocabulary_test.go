@@ -32,6 +32,7 @@ var flagMeanings = map[string]string{
 	"limit":       `this many|^number of|^length of`,
 	"max-wait":    `^how long`,
 	"members":     `^all members of`,
+	"last":        `^period`,
 	"name":        `^name of`,
 	"nodes":       `^number of nodes`,
 	"overwrite":   `discarding later changes|^replace the rule`,

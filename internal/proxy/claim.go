@@ -185,7 +185,7 @@ func (m *migration) restoreWithLocks(restore func(state.Conn) error, in claimPha
 		return err
 	}
 	if err == nil {
-		err = m.reclaimLocks()
+		err = m.reclaimLocks(finishes || s.stages.replay.transcript.Empty())
 	}
 	if !errors.Is(err, state.ReplayLate) { // the end of the phase also kills statements, which then fail with other errors
 		err = cmp.Or(d.stepClaim(in.epoch, finishes), err)
@@ -316,9 +316,9 @@ func (m *migration) interruptedCommand() *state.Command {
 	return &m.s.dispatcher.command
 }
 
-func (m *migration) reclaimLocks() error {
+func (m *migration) reclaimLocks(final bool) error {
 	s, d := m.s, &m.s.dispatcher
-	released, err := d.state.ReclaimLocks(d, m.interruptedCommand(), s.port.proxy.opt.Programs)
+	released, err := d.state.ReclaimLocks(d, m.interruptedCommand(), s.port.proxy.opt.Programs, final)
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	m.claim.releasing = released

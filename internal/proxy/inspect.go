@@ -75,8 +75,15 @@ func (in *inspections) local(s *session) *state.Inventory {
 	}
 	socket.HandOff(s.socket)
 	defer s.port.progress.inspection(s)()
-	id := s.handshake.Greeting.Connection
-	return in.all()[id]
+	inventory := in.all()[s.handshake.Greeting.Connection]
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	// The server still lists a connection that it is closing, after it has released the resources. A
+	// former master ends connections only when its gate is closed.
+	if !s.dispatcher.connected() || (s.port.rw && !s.port.proxy.opt.Gate()) {
+		return nil
+	}
+	return inventory
 }
 
 // all returns the inventories of the local server's sessions by connection ID, or nil if they are not available.

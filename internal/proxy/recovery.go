@@ -3,6 +3,7 @@ package proxy
 import (
 	"context"
 	"encoding/binary"
+	"maps"
 	"slices"
 	"sync"
 	"time"
@@ -123,17 +124,16 @@ func (p *Proxy) runPhase(phase *recoveryPhase) {
 // interruptBlockedClaims ends the replayed statements that wait for a row lock. Its holder is another claimant, which
 // keeps it beyond the phase unless its own replay has just failed.
 func (p *Proxy) interruptBlockedClaims(ctx context.Context, phase *recoveryPhase) {
-	for await(nil, ctx.Done(), busyInterval) {
-		since := time.Now().Add(-recoveryStep)
-		if len(phase.silentSince(since)) == 0 {
+	for pause := busyInterval; await(nil, ctx.Done(), pause); {
+		began := time.Now()
+		since := began.Add(-recoveryStep)
+		if len(phase.runningSince(since)) == 0 {
 			continue
 		}
-		waiters, _ := p.opt.Recovery.LockWaiters(ctx) // after a failure, the end of the phase interrupts them
-		for _, s := range phase.silentSince(since) {
-			s.mu.Lock()
-			waits := slices.Contains(waiters, uint64(s.handshake.Greeting.Connection))
-			s.mu.Unlock()
-			if waits {
+		waiters, _ := p.opt.Recovery.LockWaiters(ctx)                              // after a failure, the end of the phase interrupts them
+		pause = min(max(busyInterval, 10*time.Since(began)), p.opt.RecoveryTime/2) // the query reads all open transactions
+		for connection, s := range phase.runningSince(since) {
+			if slices.Contains(waiters, uint64(connection)) {
 				s.killClaim(phase, true)
 			}
 		}
@@ -149,16 +149,20 @@ func (s *session) killClaim(phase *recoveryPhase, queryOnly bool) {
 	}
 }
 
-// silentSince returns the claimants that have begun no command since the given time.
-func (r *recoveryPhase) silentSince(t time.Time) (silent []*session) {
+// runningSince returns the claimants whose current command has begun before the given time, by connection ID.
+func (r *recoveryPhase) runningSince(t time.Time) map[uint32]*session {
 	r.mu.Lock()
-	defer r.mu.Unlock()
-	for s, last := range r.claimants {
-		if last.Before(t) {
-			silent = append(silent, s)
+	claimants := maps.Clone(r.claimants)
+	r.mu.Unlock()
+	running := map[uint32]*session{}
+	for s, last := range claimants {
+		s.mu.Lock()
+		if last.Before(t) && s.conversation.Pending() {
+			running[s.handshake.Greeting.Connection] = s
 		}
+		s.mu.Unlock()
 	}
-	return silent
+	return running
 }
 
 // stalls reports whether claims are blocked. After a crash, those that have not begun count as slow, because their

@@ -2,6 +2,7 @@ package proxy
 
 import (
 	"errors"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -33,6 +34,10 @@ type replays struct {
 
 	missedEpoch atomic.Uint64 // the newest epoch whose recovery phase has refused a claim
 
+	mu          sync.Mutex
+	epoch       uint64
+	definitions map[string]*state.TableCache // of that epoch, by user name
+
 	continued, locksMoved atomic.Uint64
 	rolledBack            [len(state.ReplayFailures)]atomic.Uint64
 }
@@ -46,6 +51,20 @@ func (r *replays) snapshot() ReplayStats {
 		s.RolledBack[i] = r.rolledBack[i].Load()
 	}
 	return s
+}
+
+// definitionsOf returns what the claims of a user have read in the recovery phase of an epoch. A claim that is late
+// can read a newer definition, but then the master confirms no further claim.
+func (r *replays) definitionsOf(epoch uint64, user string) *state.TableCache {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if epoch != r.epoch || r.definitions == nil {
+		r.epoch, r.definitions = epoch, map[string]*state.TableCache{}
+	}
+	if r.definitions[user] == nil {
+		r.definitions[user] = new(state.TableCache)
+	}
+	return r.definitions[user]
 }
 
 // replayState records a session's open transaction, and replays it on the next master.
@@ -217,7 +236,7 @@ func (r *replayState) run(s *session, replay *state.Replay, in claimPhase) error
 		err = replay.Run(d, state.Claim{
 			Offset:  s.migration.claim.clockOffset,
 			Join:    func(statements []order.Statement) []*order.Turn { return in.ticket.Join(statements, in.patience/2) },
-			CatchUp: s.readLog, Changes: p.opt.Recovery,
+			CatchUp: s.readLog, Changes: p.opt.Recovery, Tables: p.replays.definitionsOf(in.epoch, s.handshake.Login.User),
 			Confirm: func() error { return d.stepClaim(in.epoch, true) },
 		})
 	}

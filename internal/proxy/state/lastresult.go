@@ -240,6 +240,10 @@ func (l *lastResult) reinstate(server server) error {
 	if err := l.restoreFoundRows(server); err != nil {
 		return err
 	}
+	if l.rowCount < 0 && l.lost&statement.ReadsFoundRows == 0 { // that query has had the effects of the following statements
+		l.repeat = true
+		return nil
+	}
 	if err := l.exec(server, clearDiagnostics, statement.ReadsDiagnostics); err != nil {
 		return err
 	}

@@ -149,11 +149,19 @@ func (s *Session) captureUserVariables(server server, inventory *Inventory) (use
 
 // Restore recreates the recorded state on a connection that has just logged in without a default
 // schema. Check and CheckPrograms must have succeeded. If the connection fails, Restore can be
-// called again.
-func (s *Session) Restore(conn Conn) error { return s.restore(conn, false) }
+// called again. If the session has named locks, ReclaimLocks must follow.
+func (s *Session) Restore(conn Conn) error { return s.restore(conn, false, !s.HasNamedLocks()) }
 
-func (s *Session) restore(conn Conn, replays bool) error {
+// restore leaves out the values of the last result unless it is final, because further statements
+// would overwrite them.
+func (s *Session) restore(conn Conn, replays, final bool) error {
 	server := server{conn, s.caps}
+	ifFinal := func(step func() error) func() error {
+		if final {
+			return step
+		}
+		return func() error { return nil }
+	}
 	e := &environment{server: server}
 	s.last.abandon()
 	s.refusals = nil
@@ -163,13 +171,13 @@ func (s *Session) restore(conn Conn, replays bool) error {
 		func() error { return s.restoreConnection(server) },
 		func() error { return s.restoreIdentity(server) },
 		func() error { return s.user.restore(server) },
-		func() error { return s.last.restoreFoundRows(server) },
+		ifFinal(func() error { return s.last.restoreFoundRows(server) }),
 		func() error { return s.prepared.restore(e) },
 		func() error { return e.enter(s.settings) },
 		func() error { return s.restoreVariables(server) },
 		func() error { return s.tx.restore(server, replays) },
-		func() error { return server.exec(clearDiagnostics) },
-		func() error { return s.last.restoreRowCount(server) },
+		ifFinal(func() error { return server.exec(clearDiagnostics) }),
+		ifFinal(func() error { return s.last.restoreRowCount(server) }),
 	} {
 		if err := step(); err != nil {
 			return restoreFailed(err)

@@ -66,7 +66,7 @@ func (r *Replay) lend(s step) (restore func()) {
 func (r *Replay) Restore(conn Conn) error {
 	defer r.rewind()()
 	r.session.tx.lostNoLock = !slices.ContainsFunc(r.steps, func(p plannedStep) bool { return r.locks(&p) })
-	return r.session.restore(conn, true)
+	return r.session.restore(conn, true, len(r.steps) == 0 && !r.session.HasNamedLocks())
 }
 
 // Claim connects a replay with the recovery phase.
@@ -78,6 +78,8 @@ type Claim struct {
 	// CatchUp waits until Changes has all transactions that have committed.
 	CatchUp func() error
 	Changes Changes
+	// Tables is shared by the claims of one account in one recovery phase.
+	Tables *TableCache
 	// Confirm is called last, and can still fail the replay.
 	Confirm func() error
 }
@@ -140,7 +142,7 @@ func (r *Replay) run(conn Replayer, claim Claim) error {
 		return nil
 	}
 	before := s.last
-	if err := r.examineTargets(server); err != nil {
+	if err := r.examineTargets(server, claim.Tables); err != nil {
 		return err
 	}
 	s.last.lost |= lastValues
@@ -155,14 +157,14 @@ func (r *Replay) run(conn Replayer, claim Claim) error {
 	return r.reinstate(server, before)
 }
 
-// reinstate combines the values of the last result that Restore has left with those that the steps have recreated.
+// reinstate combines the values of the last result from before the replay with those that the steps have recreated.
 func (r *Replay) reinstate(server server, before lastResult) error {
 	s := r.session
 	var recreated statement.Effects
 	if r.recreatesFoundRows() {
 		recreated = before.lost & statement.ReadsFoundRows
 	}
-	// The transaction's last command need not be a recorded one, so the other values remain as Restore has left them.
+	// The transaction's last command need not be a recorded one, so the other values remain as they were.
 	before.lost = before.lost&^statement.ReadsInsertID | s.last.lost&statement.ReadsInsertID
 	before.unknown = s.last.unknown & statement.ReadsInsertID
 	before.insertID = s.last.insertID // a step may have read it

@@ -2,6 +2,7 @@ package state
 
 import (
 	"errors"
+	"sync"
 
 	"github.com/phxsql/phxsql/internal/mysql/sqltext"
 	"github.com/phxsql/phxsql/internal/mysql/wire"
@@ -42,9 +43,34 @@ func (c *Command) planInsert(p *plannedStep, tokens sqltext.Tokens, indirect sta
 	}
 }
 
+// TableCache remembers the definitions of tables while no DDL can run. The zero value is ready for
+// concurrent use.
+type TableCache struct {
+	known sync.Map // sqltext.Tokens by definitionKey
+}
+
+type definitionKey struct {
+	table   statement.Table
+	sqlMode string // some modes hide parts of a definition
+}
+
 // examineTargets reads the definitions of the targets, and decides which steps get their IDs.
-func (r *Replay) examineTargets(server server) error {
+func (r *Replay) examineTargets(server server, shared *TableCache) error {
 	definitions := map[statement.Table]sqltext.Tokens{}
+	mode, _ := r.session.Variable("sql_mode")
+	read := func(table statement.Table) (d sqltext.Tokens, err error) {
+		if d = definitions[table]; d != nil {
+			return d, nil
+		}
+		key := definitionKey{table, mode}
+		if known, ok := shared.known.Load(key); ok {
+			d, _ = known.(sqltext.Tokens)
+		} else if d, err = r.session.readDefinition(server.query, table); len(d) > 0 {
+			shared.known.Store(key, d)
+		}
+		definitions[table] = d
+		return d, err
+	}
 	temporary := temporaryDefinitions{}
 	generated := false
 	for i := range r.steps {
@@ -53,7 +79,7 @@ func (r *Replay) examineTargets(server server) error {
 		if p.stores && p.reads&statement.ReadsInsertID != 0 && !generated { // the value is from before the transaction
 			return r.blame(p, ReplayStatement)
 		}
-		if err := r.checkDefaults(server, p, definitions, temporary); err != nil {
+		if err := checkDefaults(p, read, temporary); err != nil {
 			return r.blame(p, err)
 		}
 		if p.upsert != nil && p.upsert.tableChanged && !statement.ConflictsInOneKey(definitions[p.access.Targets[0]], p.upsert.insert) {
@@ -70,18 +96,13 @@ func (r *Replay) examineTargets(server server) error {
 }
 
 // checkDefaults refuses a step whose rows can get a value such as SYSDATE(), or defaults that are not known.
-// It adds the missing definitions.
-func (r *Replay) checkDefaults(server server, p *plannedStep, definitions map[statement.Table]sqltext.Tokens, temporary temporaryDefinitions) (err error) {
+func checkDefaults(p *plannedStep, read func(statement.Table) (sqltext.Tokens, error), temporary temporaryDefinitions) (err error) {
 	for _, table := range p.access.Targets {
 		d := temporary[table]
 		if d == nil {
-			d = definitions[table]
-		}
-		if d == nil {
-			if d, err = r.session.readDefinition(server.query, table); err != nil {
+			if d, err = read(table); err != nil {
 				return err
 			}
-			definitions[table] = d
 		}
 		if (len(d) == 0 && !p.failed) || statement.IsUncertain(d) || (p.access.Sequence && statement.ReadsPreciseClock(d)) {
 			return ReplayStatement

@@ -386,7 +386,8 @@ func (t *Transcript) TooSlow(patience time.Duration) bool {
 	var sum time.Duration
 	slowest := &t.steps[0]
 	for i := range t.steps {
-		if sum += t.steps[i].took; t.steps[i].took > slowest.took {
+		sum += t.steps[i].took
+		if t.steps[i].took > slowest.took {
 			slowest = &t.steps[i]
 		}
 	}
