@@ -331,7 +331,7 @@ func (a *Agent) buildProxy() (*gates, error) {
 	po.AwaitCompleteGTIDSet = a.db.Batches.Settle
 	po.ExplainLoss = a.incidents.ExplainLoss
 	po.Outage = a.describeOutage
-	po.Promoting = a.leaderIsPromoting
+	po.Promoting, po.PeerRecovers = a.leaderIsPromoting, a.leaderRecovers
 	po.Credentials = a.frontend.serveCredentials()
 	po.Source = importSource{a}
 	po.Lockouts = a.lockouts

@@ -53,17 +53,26 @@ func (a *Agent) describeOutage() string {
 }
 
 // leaderIsPromoting reports whether the leader is reachable, and prepares its running server to become the master.
-// That includes its recovery phase.
 func (a *Agent) leaderIsPromoting() bool {
 	s := a.loop.Last()
 	if s == nil {
 		return false
 	}
 	if s.View.Lead.Self {
-		return s.State() == api.StatePromoting || a.proxy.Recovering()
+		return s.State() == api.StatePromoting
 	}
 	leader, alive := a.peers.Alive(s.View.Lead.Leader)
-	return alive && (leader.Member.State == api.StatePromoting || leader.Recovering)
+	return alive && leader.Member.State == api.StatePromoting
+}
+
+// leaderRecovers reports whether another member leads, and is in its recovery phase.
+func (a *Agent) leaderRecovers() bool {
+	s := a.loop.Last()
+	if s == nil || s.View.Lead.Self {
+		return false
+	}
+	leader, alive := a.peers.Alive(s.View.Lead.Leader)
+	return alive && leader.Recovering
 }
 
 // outageOf describes the current outage as seen by this node.

@@ -23,6 +23,7 @@ type drainer struct {
 	polling    bool      // the master is being drained, and the goroutine of watchUpstream is running
 
 	finished uint32 // counts the ends of transactions, and of commands outside them
+	stayedAt uint32 // finished+1 when an attempt to migrate last found an obstacle
 	holding  bool   // PrepareSwitchover has found a lock or a temporary table
 	// admitted exempts the session from the drain until it begins a transaction; see stragglers.
 	admitted bool
@@ -68,6 +69,7 @@ const retryIdle = 1500 * time.Millisecond
 // releasing a lock. For any other obstacle, postpone marks the session to be closed.
 func (d *drainer) postpone(o *state.Obstacle) {
 	d.retryAt, d.activity = time.Now().Add(retryIdle), d.s.activity
+	d.stayedAt = d.finished + 1
 	if !o.Reason.Releasable() {
 		d.closing = o
 	}

@@ -28,6 +28,7 @@ func (p *Proxy) needsEncryption(r Route) bool {
 // resumed only while Security.MemberState is unchanged, so it does not outlast a change of the CA.
 func (p *Proxy) encryptionTo(addr string) *tls.Config {
 	config := p.opt.TLS.ToMemberWithoutClient()
+	config.CurvePreferences = []tls.CurveID{tls.SecP256r1MLKEM768} // each login pays for it, and X25519 takes longer
 	config.ClientSessionCache = memberTicket{p.tickets, addr + " " + p.opt.TLS.MemberState()}
 	return config
 }

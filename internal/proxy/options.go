@@ -137,9 +137,11 @@ type Options struct {
 	// Outage, if set, may explain to a refused client why the read-write port has no route. It returns
 	// "" if it has nothing to add, and must not block.
 	Outage func() string
-	// Promoting, if set, reports whether an elected node is running and prepares to become the master, or is in its
-	// recovery phase. The commands of existing sessions then wait beyond HoldLimit. It must not block.
+	// Promoting, if set, reports whether an elected node is running and prepares to become the master. The commands
+	// of existing sessions then wait beyond HoldLimit. It must not block.
 	Promoting func() bool
+	// PeerRecovers, if set, is like Promoting, and reports whether another member is in its recovery phase.
+	PeerRecovers func() bool
 	// OnConnection, if set, is called for each login, failed login and end of a session. It must not
 	// block or call the proxy.
 	OnConnection func(ConnectionEvent)

@@ -68,5 +68,5 @@ func (p *Proxy) MigrationsProgress() bool {
 	p.outcomes.mu.Lock()
 	last := p.outcomes.last
 	p.outcomes.mu.Unlock()
-	return time.Since(last) < p.opt.LoginLimit || p.opt.Promoting()
+	return time.Since(last) < p.opt.LoginLimit || p.opt.Promoting() || p.masterRecovers()
 }

@@ -33,7 +33,7 @@ type port struct {
 	drain     atomic.Pointer[drain]
 	admission atomic.Pointer[drainAdmission] // the exceptions, if any
 
-	promotion                       atomic.Pointer[time.Time] // see lastPromotion
+	promotion, recovery             atomic.Pointer[time.Time] // see migration.timeLeft
 	newSessionSlots, migrationSlots chan struct{}             // see session.beginConnecting
 	claims                          order.Queue
 	distant                         atomic.Bool // the last connection led to a distant master

@@ -53,7 +53,7 @@ const recoveryStep = 50 * time.Millisecond
 func (p *Proxy) phaseLimits(planned bool) (patience, longest time.Duration) {
 	unit := p.opt.RecoveryTime
 	if planned {
-		return 10 * unit, 120 * unit
+		return 10 * unit, 600 * unit
 	}
 	return unit, 3 * unit
 }
@@ -87,6 +87,11 @@ func (p *Proxy) RecoveryTook() time.Duration { return time.Duration(p.recoveryTo
 
 // Recovering reports whether this node is in a recovery phase.
 func (p *Proxy) Recovering() bool { return p.phase.Load() != nil }
+
+// masterRecovers reports whether this node or another master is in a recovery phase.
+func (p *Proxy) masterRecovers() bool {
+	return p.Recovering() || (p.opt.PeerRecovers != nil && p.opt.PeerRecovers())
+}
 
 func (p *Proxy) runPhase(phase *recoveryPhase) {
 	began := time.Now()

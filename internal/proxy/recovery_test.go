@@ -32,7 +32,7 @@ func TestLengthOfPhase(t *testing.T) {
 		"crash, progress":         {false, 100, 3 * time.Second},
 		"planned, no login":       {true, 0, 10 * time.Second},
 		"planned, progress":       {true, 100, 100*step + 10*time.Second},
-		"planned, endless claims": {true, 400, 2 * time.Minute},
+		"planned, endless claims": {true, 2000, 10 * time.Minute},
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			p := &Proxy{opt: Options{Recovery: slowMembers{planned: c.planned}, RecoveryTime: time.Second}, rw: new(port), log: slog.New(slog.DiscardHandler)}

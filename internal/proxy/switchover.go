@@ -125,3 +125,29 @@ func (p *Proxy) DrainForSwitchover(ctx context.Context) (left int, err error) {
 	defer w.endAdmission()
 	return p.drain(ctx, w.awaited)
 }
+
+// AwaitDepartures returns true when no session of this node's clients is still saving its state for a drain, or
+// has yet to begin. Only a slow machine leaves such sessions at the end of a drain.
+func (p *Proxy) AwaitDepartures(ctx context.Context) bool {
+	for sessions := p.rw.all(); ; {
+		sessions = slices.DeleteFunc(sessions, func(s *session) bool { return !s.drainer.isDeparting() })
+		if len(sessions) == 0 || !await(nil, ctx.Done(), sweepInterval) {
+			return len(sessions) == 0
+		}
+	}
+}
+
+// isDeparting also lets the session go on, because the drain may no longer sweep.
+func (d *drainer) isDeparting() bool {
+	s := d.s
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if !s.migration.applies() || s.migration.stage != attached {
+		return s.ending == nil && s.migration.stage == capturing
+	}
+	if !d.active() || s.handshake.Phase != protocol.PhaseCommand || d.closing != nil || d.working() || s.needsServer() || d.stayedAt == d.finished+1 {
+		return false
+	}
+	d.sweep(s.port.proxy.opt.DrainGrace)
+	return true
+}

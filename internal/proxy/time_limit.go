@@ -80,7 +80,7 @@ func (d *dispatcher) countsTime() bool {
 	p, age := s.port.proxy, time.Since(s.connected)
 	_, afterCrash := p.phaseLimits(false)
 	_, planned := p.phaseLimits(true)
-	return age < afterCrash || (age < planned && p.opt.Promoting())
+	return age < afterCrash || (age < planned && p.masterRecovers())
 }
 
 // limitExecution is called when the current command is sent. If it has waited, its query is interrupted when the rest of its

@@ -1,6 +1,7 @@
 package proxy
 
 import (
+	"sync/atomic"
 	"time"
 
 	"github.com/phxsql/phxsql/internal/proxy/protocol"
@@ -10,7 +11,7 @@ import (
 // Options.HoldLimit, which is reset while an elected node prepares to become the master, and during its recovery phase.
 
 const (
-	// maxCommandWait limits that extension.
+	// maxCommandWait limits the extension for a promotion. The master itself limits its recovery phase.
 	maxCommandWait = 2 * time.Minute
 	// promotionPoll is how often a session without a route checks Options.Promoting.
 	promotionPoll = 250 * time.Millisecond
@@ -46,27 +47,28 @@ func (m *migration) noteLogin() {
 func (m *migration) timeLeft() time.Duration {
 	s := m.s
 	hold := s.port.proxy.limits.Load().hold
-	promotion := s.port.lastPromotion()
+	promotion := lastSeen(&s.port.promotion, s.port.proxy.opt.Promoting())
+	recovery := lastSeen(&s.port.recovery, s.port.proxy.masterRecovers())
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	switch {
 	case m.clientWaits():
 		waited := min(time.Since(m.since), s.dispatcher.current.age())
-		return max(hold-waited, min(hold-time.Since(promotion), maxCommandWait-waited))
+		return max(hold-waited, hold-time.Since(recovery), min(hold-time.Since(promotion), maxCommandWait-waited))
 	case m.wait.logins >= maxIdleLogins:
-		return hold - min(time.Since(m.wait.firstLogin), time.Since(promotion))
+		return hold - min(time.Since(m.wait.firstLogin), time.Since(recovery))
 	}
 	return hold
 }
 
 func (m *migration) lookupTime() time.Duration { return max(m.timeLeft(), minLookupTime) }
 
-// lastPromotion returns when a session has last seen that an elected node was becoming the master.
-func (pt *port) lastPromotion() time.Time {
-	if pt.proxy.opt.Promoting() {
-		pt.promotion.Store(new(time.Now()))
+// lastSeen returns when a session has last seen a condition, which it stores in the given variable.
+func lastSeen(at *atomic.Pointer[time.Time], holds bool) time.Time {
+	if holds {
+		at.Store(new(time.Now()))
 	}
-	if seen := pt.promotion.Load(); seen != nil {
+	if seen := at.Load(); seen != nil {
 		return *seen
 	}
 	return time.Time{}

@@ -35,7 +35,7 @@ func (claimant) Status() transport.Status {
 func TestPhaseDoesNotWaitForSilentMembers(t *testing.T) {
 	for _, c := range []struct {
 		master, answersPing, planned bool
-		want                time.Duration
+		want                         time.Duration
 	}{{true, false, false, maxSilence}, {true, true, false, time.Minute}, {false, false, false, time.Second}, {true, false, true, peers.AliveFor}} {
 		synctest.Test(t, func(t *testing.T) {
 			p := peers.New(peers.Options{Self: 1, Transport: claimant{answersPing: c.answersPing},

@@ -7,6 +7,7 @@ import (
 
 	"github.com/phxsql/phxsql/internal/admin/api"
 	"github.com/phxsql/phxsql/internal/cluster/peers"
+	"github.com/phxsql/phxsql/internal/platform/release"
 	"github.com/phxsql/phxsql/internal/proxy"
 	"github.com/phxsql/phxsql/paxos"
 )
@@ -15,6 +16,7 @@ import (
 var (
 	callPostpone = peers.Declare[proxy.Postponement, peers.Nothing]("client_postpone")
 	callForesee  = peers.Declare[proxy.Forecast, []api.HarmedSession]("client_foresee")
+	callDeparted = peers.Declare[peers.Nothing, bool]("client_departed").Since(release.V5) // see Proxy.AwaitDepartures
 )
 
 const (
@@ -28,6 +30,11 @@ func (c *Clients) handleSwitchovers() {
 	callPostpone.Handle(c.peers, func(_ context.Context, _ paxos.NodeID, p proxy.Postponement) (peers.Nothing, error) {
 		c.proxy.Postpone(p)
 		return peers.Nothing{}, nil
+	})
+	callDeparted.Handle(c.peers, func(ctx context.Context, _ paxos.NodeID, _ peers.Nothing) (bool, error) {
+		ctx, cancel := context.WithTimeout(ctx, noticeTimeout)
+		defer cancel()
+		return c.proxy.AwaitDepartures(ctx), nil
 	})
 	callForesee.Handle(c.peers, func(ctx context.Context, _ paxos.NodeID, f proxy.Forecast) ([]api.HarmedSession, error) {
 		return c.ForeseeLocal(ctx, f)
@@ -53,6 +60,23 @@ func (c *Clients) Postpone(ctx context.Context, p proxy.Postponement) {
 		p.For = 0
 	}
 	c.tasks.PostponeEvents(limited, p.For)
+}
+
+// AwaitDepartures returns when all sessions that can save their state have left this master, or when ctx ends. It
+// does not wait for a member that fails to respond.
+func (c *Clients) AwaitDepartures(ctx context.Context) {
+	for ctx.Err() == nil {
+		clients := c.proxy.Clients()
+		members := slices.DeleteFunc(c.running(), func(id paxos.NodeID) bool {
+			return !slices.ContainsFunc(clients, func(x proxy.Client) bool { return x.Port == portRW && paxos.NodeID(x.Via) == id })
+		})
+		limited, cancel := context.WithTimeout(ctx, 4*noticeTimeout)
+		departed, _ := peers.Split(callDeparted.CallEach(limited, c.peers, members, peers.Nothing{}))
+		cancel()
+		if !slices.Contains(departed, false) {
+			return
+		}
+	}
 }
 
 // Foresee returns the sessions of all members, and the other work of this master, that a switchover would harm.

@@ -39,7 +39,11 @@ func Drive(ctx context.Context, x Executor) {
 		switch d := Decide(op, view); {
 		case d.Next != nil:
 			if d.ReportsHarm {
+				began := time.Now()
 				addHarm(d.Next, len(op.Log), x.Harm(ctx, view.Status.Time.Sub(op.Progress.Began)))
+				if !d.Next.Running() { // the report has waited for the sessions to move
+					d.Next.Ended = d.Next.Ended.Add(time.Since(began))
+				}
 			}
 			if x.Store(ctx, *d.Next) == nil {
 				continue

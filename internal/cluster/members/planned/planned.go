@@ -30,6 +30,7 @@ type Loop interface {
 // Clients gives access to the client sessions of all members; see sessions.Clients.
 type Clients interface {
 	LongOperations(context.Context) ([]api.LongOperation, error)
+	AwaitDepartures(context.Context)
 	NoteInterrupted(ctx context.Context, last bool)
 	Postpone(context.Context, proxy.Postponement)
 	Foresee(context.Context, proxy.Forecast) api.Harm

@@ -185,6 +185,9 @@ func (p *preparation) awaitApplied(ctx context.Context) {
 func (p *preparation) veto() func(ctx context.Context, target paxos.NodeID, last bool) error {
 	began := time.Now()
 	return func(ctx context.Context, target paxos.NodeID, last bool) error {
+		if last { // if the time runs out, the switchover fails instead of the sessions
+			p.o.Clients.AwaitDepartures(ctx)
+		}
 		var refusal error
 		if p.NoInterrupt && last {
 			refusal = p.o.Clients.Foresee(ctx, proxy.Forecast{Target: uint64(target), Wait: lastLook, Final: true}).Refusal()

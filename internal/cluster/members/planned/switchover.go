@@ -87,10 +87,12 @@ func (c *Coordinator) switchOverToStop(ctx context.Context) error {
 	case <-overdue:
 	}
 	note := func(ctx context.Context, target paxos.NodeID, last bool) error {
-		if !last { // the target can still be repaired from this node, but the node stops in any case
-			verifying, cancel := context.WithTimeout(ctx, limit/4)
-			defer cancel()
-			_ = c.o.VerifyChanges(verifying, target)
+		limited, cancel := context.WithTimeout(ctx, limit/4) // the node stops in any case
+		defer cancel()
+		if last {
+			c.o.Clients.AwaitDepartures(limited)
+		} else { // the target can still be repaired from this node
+			_ = c.o.VerifyChanges(limited, target)
 		}
 		c.o.Clients.NoteInterrupted(ctx, last)
 		return nil
