@@ -16,7 +16,7 @@ func (a *Agent) buildPlanned() {
 		Self: a.cfg.Node.ID, Group: a.group, Peers: a.peers, Loop: a.loop, Settings: a.settings.Now, Paused: a.pauses.Paused,
 		AwaitVerified: a.awaitVerified, Unverified: a.checker.Unverified, VerifyChanges: a.checker.VerifyChanges,
 		Clients: a.sessions, Chosen: a.group.Chosen, Logger: a.log,
-		PreviewDeparture: a.departure.Preview, ReviewCounters: a.db.reviewCounters,
+		PreviewDeparture: a.departure.Preview, ReviewCounters: a.db.reviewCounters, AwaitRecovery: a.proxy.AwaitRecovery,
 		Members: func() []api.MemberStatus {
 			st, _ := a.Status(context.Background()) // never fails
 			return st.Members

@@ -15,6 +15,7 @@ import (
 
 	"github.com/phxsql/phxsql/internal/harness/testenv"
 	"github.com/phxsql/phxsql/internal/mysql/wire"
+	"github.com/phxsql/phxsql/internal/proxy/state"
 )
 
 func execEach(t *testing.T, conn *sql.Conn, statements ...string) {
@@ -199,5 +200,99 @@ func TestPoolCheckOfPythonDriverGetsNoError(t *testing.T) {
 			t.Errorf("%+v: %v", c, err)
 		}
 		conn.Close()
+	}
+}
+
+// slowInspector passes each result to a function, which can delay or alter it.
+type slowInspector struct {
+	Inspector
+	inspect func(result map[uint32]*state.Inventory)
+}
+
+func (i slowInspector) Inspect(ctx context.Context) (map[uint32]*state.Inventory, error) {
+	result, err := i.Inspector.Inspect(ctx)
+	i.inspect(result)
+	return result, err
+}
+
+// startSlowNodes returns nodes whose inspections call the function that the second result holds.
+func startSlowNodes(t *testing.T) (*nodes, *atomic.Pointer[func(map[uint32]*state.Inventory)]) {
+	hook := new(atomic.Pointer[func(map[uint32]*state.Inventory)])
+	return startNodes(t, func(o *Options) {
+		o.Inspector = slowInspector{o.Inspector, func(result map[uint32]*state.Inventory) {
+			if f := hook.Load(); f != nil {
+				(*f)(result)
+			}
+		}}
+	}), hook
+}
+
+// The server still lists a connection that it is closing, but without its resources.
+func TestInventoryOfClosingConnectionIsNotBelieved(t *testing.T) {
+	n, hook := startSlowNodes(t)
+	old, conn := n.all[0], openPool(t, n.all[0], 1)[0]
+	execEach(t, conn, "CREATE TEMPORARY TABLE k (id INT)")
+	inspected := make(chan struct{})
+	hook.Store(new(func(result map[uint32]*state.Inventory) {
+		hook.Store(nil)
+		old.SetRoute(None("no master is known"))
+		old.Cut("planned switchover")
+		for id := range result {
+			result[id] = new(state.Inventory)
+		}
+		close(inspected)
+	}))
+	go old.Drain(t.Context())
+	<-inspected
+	n.master = 1
+	n.route()
+	if _, err := conn.ExecContext(t.Context(), "DELETE FROM k WHERE FALSE"); err == nil {
+		t.Error("the session has continued without its temporary table, and has used the permanent one")
+	}
+}
+
+func TestSwitchoverCanWaitForSessionsThatSaveTheirState(t *testing.T) {
+	n, hook := startSlowNodes(t)
+	for _, node := range n.all[:2] {
+		pool := openPool(t, node, 3)
+		execEach(t, pool[0], "SET @random = RAND()")
+		execEach(t, pool[1], "BEGIN", "SELECT v FROM k LIMIT 1")
+		execEach(t, pool[2], "DO GET_LOCK(CONNECTION_ID(), 0)")
+	}
+	answer := make(chan struct{})
+	hook.Store(new(func(map[uint32]*state.Inventory) { <-answer }))
+	go n.all[0].Drain(t.Context())
+	for _, node := range n.all[:2] {
+		testenv.Eventually(t, "a session that is still leaving", func() bool {
+			brief, cancel := context.WithTimeout(t.Context(), 50*time.Millisecond)
+			defer cancel()
+			return !node.AwaitDepartures(brief)
+		})
+	}
+	close(answer)
+	ctx, cancel := context.WithTimeout(t.Context(), testLimit)
+	defer cancel()
+	for _, node := range n.all[:2] {
+		if !node.AwaitDepartures(ctx) || node.Migrating() != 1 {
+			t.Errorf("%d sessions have left, want only the one without a transaction or lock", node.Migrating())
+		}
+	}
+}
+
+func TestForecastDoesNotCountTheProxysOwnQueries(t *testing.T) {
+	n, hook := startSlowNodes(t)
+	node := n.all[0]
+	execEach(t, openPool(t, node, 1)[0], "CREATE TEMPORARY TABLE scratch (id INT)")
+	began := make(chan struct{})
+	hook.Store(new(func(map[uint32]*state.Inventory) {
+		hook.Store(nil)
+		close(began)
+		time.Sleep(200 * time.Millisecond)
+	}))
+	go node.Drain(t.Context())
+	<-began
+	list, err := node.Foresee(t.Context(), Forecast{Target: 2, Final: true})
+	if err != nil || len(list) != 1 || !strings.Contains(list[0].Reason, "temporary table") {
+		t.Errorf("got %+v, %v", list, err)
 	}
 }

@@ -80,6 +80,9 @@ func (c *Coordinator) switchOverToStop(ctx context.Context) error {
 	overdue := time.After(limit)
 	p, end := c.prepare(ctx, switchoverRequest{}, limit/2)
 	defer end(nil)
+	recovering, cancel := context.WithDeadline(ctx, p.deadline)
+	defer cancel()
+	c.o.AwaitRecovery(recovering.Done())
 	_ = p.awaitConsent(ctx, p.checkOperations)
 	select {
 	case c.busy <- struct{}{}:
@@ -119,6 +122,7 @@ func (c *Coordinator) run(ctx context.Context, req switchoverRequest, automatic 
 		return control.SwitchoverInProgress()
 	}
 	defer c.switching.Store(false)
+	c.o.AwaitRecovery(ctx.Done())
 	p, end := c.prepare(ctx, req, c.o.Settings().Switchover.Limit.D())
 	p.automatic = automatic
 	c.current.Store(p)
