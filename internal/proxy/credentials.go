@@ -104,3 +104,21 @@ func (p *Proxy) accountsOf(user string) accountList {
 		return l
 	})
 }
+
+// verifyPasswordsEarly fills the verifier's cache before a switchover, in whose pause each user's
+// first migration would otherwise compute a slow hash.
+func (p *Proxy) verifyPasswordsEarly() {
+	passwords := map[string]string{}
+	for _, s := range p.rw.all() {
+		s.mu.Lock()
+		if s.migration.applies() && s.loginObstacle() == "" {
+			passwords[s.handshake.Login.User], _ = s.migration.password() // there is no obstacle
+		}
+		s.mu.Unlock()
+	}
+	for user, password := range passwords {
+		for _, a := range p.accountsOf(user).accounts {
+			p.credentials.verifier.MayAttempt(a, password)
+		}
+	}
+}

@@ -10,7 +10,7 @@ import (
 // transactions. It returns the number of sessions that remain when ctx ends. New connections wait
 // for the next route or for Resume.
 //
-// A session migrates before its next command, or after it has been idle for DrainGrace. A session
+// A session migrates before its next command, or when it is idle. A session
 // that cannot migrate is closed immediately after a response, or when it is idle. A command that
 // arrives while its session is being closed is not executed, and is counted in PortStats.Late. An
 // opaque session, such as that of a clone, stays open.

@@ -23,7 +23,7 @@ type drainer struct {
 	polling    bool      // the master is being drained, and the goroutine of watchUpstream is running
 
 	finished uint32 // counts the ends of transactions, and of commands outside them
-	stayedAt uint32 // finished+1 when an attempt to migrate last found an obstacle
+	stayedAt uint32 // finished+1 when an attempt to migrate last found an obstacle on this server, or 0
 	holding  bool   // PrepareSwitchover has found a lock or a temporary table
 	// admitted exempts the session from the drain until it begins a transaction; see stragglers.
 	admitted bool
@@ -36,6 +36,7 @@ func (d *drainer) detached() {
 	d.closing = nil
 	d.early = false
 	d.finished++
+	d.stayedAt = 0
 	d.holding = false
 	d.admitted = false
 }
@@ -94,7 +95,8 @@ func (d *drainer) counts() bool {
 	}
 }
 
-// sweep migrates or closes the session if it has been idle for the grace period.
+// sweep migrates or closes the session if it has been idle for the grace period. A session that is likely to migrate
+// does not wait for that, because its client notices nothing.
 func (d *drainer) sweep(grace time.Duration) {
 	s, dispatcher := d.s, &d.s.dispatcher
 	if d.activity != s.activity || d.quietSince.IsZero() {
@@ -110,7 +112,7 @@ func (d *drainer) sweep(grace time.Duration) {
 		s.stop(ending{kind: endDrained})
 	case phase == protocol.PhaseCommand && s.role == roleForwarded:
 		d.notify()
-	case quiet < grace, d.closing == nil && time.Now().Before(d.retryAt), unread(s.socket):
+	case quiet < grace && (d.stayedAt != 0 || d.inTransaction() || !d.migrates()), d.closing == nil && time.Now().Before(d.retryAt), unread(s.socket):
 	case phase < protocol.PhaseCommand && quiet >= loginGrace && s.handshake.Connecting():
 		s.stop(ending{kind: endDrained})
 	case phase != protocol.PhaseCommand || !dispatcher.ready():

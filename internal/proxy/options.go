@@ -184,8 +184,8 @@ type Options struct {
 	LoginLimit time.Duration
 	// DialLimit is how long one attempt to connect to a member may take.
 	DialLimit time.Duration
-	// DrainGrace is how long a session must be idle before Drain migrates or closes it without
-	// waiting for its next command.
+	// DrainGrace is how long a session must be idle before Drain closes it, or examines it
+	// again, without waiting for its next command.
 	DrainGrace time.Duration
 	// MaxSessions limits each port's sessions, including waiting ones. Further connections get
 	// error 1040.

@@ -55,6 +55,8 @@ func (p *Proxy) Postpone(req Postponement) {
 	next := &postponement{master: p.rw.routeFor(false).route, until: time.Now().Add(req.For), work: newLongWork(), limit: maxPostponement}
 	if last := p.postponement.Load(); last.appliesTo(next.master) || (last != nil && next.master.Kind == RouteNone) {
 		next.master, next.work = last.master, last.work
+	} else {
+		go p.verifyPasswordsEarly()
 	}
 	p.postponement.Store(next)
 	if len(req.Connections) == 0 {

@@ -226,7 +226,7 @@ func (k capacityCell) row(rounds []capacityRound) string {
 	return head + fmt.Sprintf(" %d of %d | %d | %d | %.2f s | %s | %.1f ms | %s | %s | %s |\n",
 		fates[fateContinued], claims, fates[fateRolledBack], fates[fateClosed],
 		quantile.MedianBy(rounds, func(r capacityRound) float64 { return r.pause.Seconds() }), recovery,
-		quantile.MedianBy(rounds, func(r capacityRound) float64 { return 1000 * r.cpu.Seconds() / float64(max(r.claims, 1)) }),
+		quantile.MedianBy(rounds, func(r capacityRound) float64 { return 1000 * r.cpu.Seconds() / float64(max(r.fates[fateContinued], 1)) }),
 		verdict(k.planned(), func(r capacityRound) bool { return r.dryRun }),
 		verdict(k.planned(), func(r capacityRound) bool { return r.result }),
 		verdict(true, func(r capacityRound) bool { return r.why }))
