@@ -154,9 +154,6 @@ func (m *migration) restoreAndClaim() error {
 		return m.restoreWithLocks(m.restoreWithoutReplay, in, true)
 	}
 	if err := m.restoreWithLocks(replay.Restore, in, false); err != nil {
-		if o, ok := errors.AsType[*state.Obstacle](err); ok && o.Reason == state.Lock {
-			return err
-		}
 		s.stages.replay.giveUp(s, state.ReplayLate) // any other cause recurs on the next connection, and ends the session
 		return errClaimFailed
 	}
@@ -187,7 +184,7 @@ func (m *migration) restoreWithLocks(restore func(state.Conn) error, in claimPha
 	if err == nil {
 		err = m.reclaimLocks(finishes || s.stages.replay.transcript.Empty())
 	}
-	if !errors.Is(err, state.ReplayLate) { // the end of the phase also kills statements, which then fail with other errors
+	if !errors.Is(err, state.ReplayLate) && !errors.Is(err, errDetached) { // the end of the phase also kills statements, which then fail with other errors
 		err = cmp.Or(d.stepClaim(in.epoch, finishes), err)
 	}
 	if errors.Is(err, state.ReplayLate) {
@@ -301,6 +298,8 @@ func (d *dispatcher) askMaster(epoch uint64, finished bool) (planned bool, err e
 		s.mu.Unlock()
 	} else if phase := s.stepClaim(epoch, finished); phase != nil {
 		return phase.planned, nil
+	} else if open := p.phase.Load(); open != nil && open.epoch == epoch { // only this claim has ended, with its connection
+		reached = 0
 	}
 	if reached >= epoch { // otherwise the session has reached an earlier master, and the phase may be yet to come
 		p.replays.missedEpoch.Store(max(epoch, p.replays.missedEpoch.Load()))

@@ -141,7 +141,7 @@ func (s *session) connectReads(hold time.Duration) ([]byte, bool) {
 		switch {
 		case err == nil:
 			return first, true
-		case errors.Is(err, errInterrupted) && time.Now().Before(limit):
+		case (errors.Is(err, errInterrupted) || s.port.currentVersion() != w.version) && time.Now().Before(limit):
 		case w.route.isRemote():
 			localOnly = true
 			p.forwardFailures.Add(1)

@@ -151,7 +151,11 @@ func (r *replayState) countLoss(s *session, loss state.Loss) {
 	if r.open {
 		r.open, r.loss = false, loss
 		s.port.proxy.count(Outcome{Left: s.migration.left, RolledBack: loss.Why})
-		s.recordHarm(false, "[transaction] it did not end in time, and did not continue "+loss.String())
+		what := "it did not end in time, and was not replayed "
+		if loss.Why == state.ReplaySnapshot {
+			what = "it was replayed, but rolled back later "
+		}
+		s.recordHarm(false, "[transaction] "+what+loss.String())
 	}
 }
 

@@ -58,3 +58,15 @@ func TestSlowStatementIsGivenUpOnlyAfterCrash(t *testing.T) {
 		}
 	}
 }
+
+func TestArgumentOfExecuteIsLostOnlyIfItCanBeAnOutput(t *testing.T) {
+	n := startClaimingNodes(t)
+	for text, want := range map[string]string{"UPDATE r SET n = 1 WHERE id = ?": "5", "SELECT ? + 1 INTO @i": "lost_value", "CALL raise(?)": "lost_value"} {
+		conn, _ := n.connect(1, "PREPARE p FROM '"+text+"'", "SET @i = 5", "EXECUTE p USING @i")
+		n.failOver()
+		if got := n.ask(conn, "SELECT @i"); got != want && (want == "5" || !strings.Contains(got, want)) {
+			t.Errorf("%s: got %s, want %s", text, got, want)
+		}
+		conn.Close()
+	}
+}

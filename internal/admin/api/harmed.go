@@ -56,6 +56,14 @@ func (s HarmedSession) effect() string {
 	return "rolled back"
 }
 
+// certainty is higher for a session that is certain to be harmed.
+func (s HarmedSession) certainty() int {
+	if s.Uncertain {
+		return 0
+	}
+	return 1
+}
+
 // printable escapes the control characters in a client's text.
 func printable(text string) string {
 	quoted := strconv.Quote(text)
@@ -112,7 +120,7 @@ func (r Harm) DescribeForecast() string {
 func (r Harm) describeIncomplete() string {
 	var b strings.Builder
 	for _, reason := range r.Incomplete {
-		fmt.Fprintln(&b, "not checked for interrupted sessions:", reason)
+		fmt.Fprintln(&b, "the list of sessions is incomplete:", reason)
 	}
 	return b.String()
 }

@@ -133,6 +133,7 @@ func (r Harm) Refusal() error {
 	const hint = "nothing was interrupted; wait longer with --max-wait, or omit --no-interrupt"
 	switch lost := slices.DeleteFunc(slices.Clone(r.Harmed), func(s HarmedSession) bool { return s.Resumes }); {
 	case len(lost) > 0:
+		slices.SortStableFunc(lost, func(x, y HarmedSession) int { return y.certainty() - x.certainty() })
 		return Refused(WouldInterruptName, "a session could be interrupted: "+firstFew(lost), hint)
 	case len(r.Incomplete) > 0:
 		return Refused(WouldInterruptName, "not all sessions could be checked: "+strings.Join(r.Incomplete, "; "), hint)

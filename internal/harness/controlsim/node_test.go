@@ -165,6 +165,7 @@ func (n *node) buildOperations() {
 	n.planned = planned.New(planned.Options{
 		Self: n.id, Group: g, Peers: n.peers, Loop: watchedLoop{n.loop, n}, Settings: n.settings, Paused: n.pauses.Paused,
 		Members: n.status, AwaitVerified: n.awaitVerified, Clients: ports{n}, Logger: discard,
+		AwaitRecovery: func(<-chan struct{}) {},
 		VerifyChanges: func(context.Context, paxos.NodeID) *api.Error { return nil },
 		Chosen:        func() paxos.Instance { return 0 },
 		Unverified:    func(paxos.NodeID) *api.Error { return nil },

@@ -72,4 +72,5 @@ func (p ports) Postpone(_ context.Context, req proxy.Postponement) {
 func (ports) Foresee(context.Context, proxy.Forecast) api.Harm                  { return api.Harm{} }
 func (ports) AnyHarmed(context.Context, time.Time) bool                         { return false }
 func (ports) Harmed(context.Context, time.Time) ([]api.HarmedSession, []string) { return nil, nil }
+func (ports) AwaitDepartures(context.Context)                                   {}
 func (ports) NoteInterrupted(context.Context, bool)                             {}

@@ -54,7 +54,10 @@ type Ticket struct {
 	Claim
 	queue *Queue
 
-	admitted chan struct{} // the queue's mu guards the field
+	// The queue's mu guards these two fields.
+	admitted chan struct{}
+	left     bool
+
 	joined   chan struct{} // closed when turns is final
 	join     sync.Once
 	turns    []*Turn       // only those that lock rows
@@ -72,6 +75,9 @@ func (t *Ticket) Await() <-chan struct{} {
 	q := t.queue
 	q.mu.Lock()
 	defer q.mu.Unlock()
+	if t.left {
+		return t.joined // it is closed
+	}
 	q.remove(t)
 	at, _ := slices.BinarySearchFunc(q.waiting, t.Claim, func(x *Ticket, c Claim) int { return cmp.Or(x.compare(c), -1) })
 	if len(q.waiting) > 0 && t.admitted != nil && q.waiting[0].compare(t.Claim) == 0 {
@@ -101,6 +107,7 @@ func (t *Ticket) Leave() {
 	q := t.queue
 	q.mu.Lock()
 	defer q.mu.Unlock()
+	t.left = true
 	q.remove(t)
 	q.admit()
 	if len(q.running) == 0 {

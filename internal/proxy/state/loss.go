@@ -47,7 +47,7 @@ var explanations = map[ReplayFailure]string{
 	ReplayLate:        "it has missed the recovery phase, so other sessions may have run since",
 	ReplayRepeated:    "it had already been repeated after an earlier change of master",
 	ReplayInterrupted: "it was killed, or its running statement must not be repeated",
-	ReplaySessionLost: "its session cannot move to the new master",
+	ReplaySessionLost: "its session cannot move to the new master, and is closed",
 	ReplayChanged:     "others have changed a table that it depends on",
 	ReplayBlocked:     "its replay waited for a lock of another transaction",
 	ReplaySnapshot:    "a read could have seen commits that are not in its snapshot",
@@ -100,7 +100,7 @@ func (t *Transcript) Loss(why ReplayFailure) Loss {
 // Loss returns the loss of a transaction because of this command.
 func (c *Command) Loss(why ReplayFailure) Loss { return Loss{why, c.summary()} }
 
-func (c *Command) summary() string { return summarize(c.Executed(), c.Mode) }
+func (c *Command) summary() string { return summarize(c.Text, c.Mode) }
 
 // blame returns an error after it has noted the step as the cause.
 func (r *Replay) blame(p *plannedStep, err error) error {

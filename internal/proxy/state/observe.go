@@ -317,7 +317,7 @@ func (c *Command) record(st *statement.Statement, result outcome, in *settings) 
 	c.recordWork(st, result)
 	s.split.snapshot.apply(st, result, s.tx.active())
 	s.last.apply(st, result)
-	for _, a := range st.Assigned {
+	for _, a := range s.assignedBy(st) {
 		if result != succeeded {
 			a = statement.Assignment{Name: a.Name}
 		}
@@ -354,6 +354,20 @@ func (c *Command) record(st *statement.Statement, result outcome, in *settings) 
 	if s.trackers.overridden {
 		s.recordUntracked(st)
 	}
+}
+
+// assignedBy returns the user variables that a statement may assign. Those after EXECUTE ... USING
+// can be outputs only of a CALL.
+func (s *Session) assignedBy(st *statement.Statement) []statement.Assignment {
+	if st.Kind != statement.Execute {
+		return st.Assigned
+	}
+	if p := s.prepared.byName[st.Name]; p != nil && p.text != "" {
+		if kind := p.analysis.Kind(); kind == statement.Select || kind == statement.Insert || kind == statement.Update {
+			return nil
+		}
+	}
+	return st.Assigned
 }
 
 // recordUntracked updates the session state for a statement whose changes the server may not have

@@ -180,7 +180,7 @@ func (t *Transcript) Begin(c *Command, payload []byte, log LogPositions) (wantsP
 	if !tx.open() && t.failure != ReplayOff {
 		t.Discard("")
 	}
-	t.log, t.text = log, c.Executed()
+	t.log, t.text = log, c.Text
 	before := c.point()
 	t.beginStatement(c.classify(), payload, &before)
 	if t.class.recorded() {

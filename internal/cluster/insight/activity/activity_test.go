@@ -262,7 +262,7 @@ func TestOutcomesAreReportedForTheChangeThatCausedThem(t *testing.T) {
 		}
 	}
 	reports, rest := events.FailoverReports(list)
-	if len(list) > 25 || len(rest) != 0 || reports[0].Sessions != nil {
+	if len(list) > 40 || len(rest) != 0 || reports[0].Sessions != nil {
 		t.Fatalf("%d events, %d unrelated, and %v in the first epoch", len(list), len(rest), reports[0].Sessions)
 	}
 	for i, want := range []string{

@@ -42,7 +42,7 @@ func (o *sessionOutcomes) observe(now time.Time, members []api.MemberStatus, out
 		}
 		return true
 	})
-	if len(o.unreported) == 0 || now.Sub(o.reported) < time.Duration(o.reports)*sampleEvery {
+	if len(o.unreported) == 0 || now.Sub(o.reported) < time.Duration(o.reports)*sampleEvery/4 {
 		return nil
 	}
 	for _, epoch := range slices.Sorted(maps.Keys(o.unreported)) {
