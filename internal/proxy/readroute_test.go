@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"net/netip"
+	"path/filepath"
 	"slices"
 	"strings"
 	"sync/atomic"
@@ -125,6 +126,24 @@ func TestNewSessionWaitsForForwardingTarget(t *testing.T) {
 	c := &testClient{tb: t, conn: dial(t, a.ro)}
 	testenv.Eventually(t, "the session has begun", func() bool { return len(a.Proxy.ro.all()) == 1 })
 	a.ForwardReads(r.all[1].ro)
+	c.logIn("sha2", "sha2")
+}
+
+func TestLoginThatWaitsForHungServerIsForwarded(t *testing.T) {
+	r := startReadNodes(t)
+	hung := listen(t, "unix", filepath.Join(t.TempDir(), "s"))
+	opt := r.all[0].opt
+	opt.Socket = hung.Addr().String()
+	a := startNode(t, opt)
+	a.SetLocal(true, "")
+	c := &testClient{tb: t, conn: dial(t, a.ro)}
+	waiting, err := hung.Accept()
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer waiting.Close()
+	a.ForwardReads(r.all[1].ro)
+	a.SetLocal(false, "the server does not respond")
 	c.logIn("sha2", "sha2")
 }
 

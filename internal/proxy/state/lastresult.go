@@ -240,14 +240,21 @@ func (l *lastResult) reinstate(server server) error {
 	if err := l.restoreFoundRows(server); err != nil {
 		return err
 	}
-	if l.rowCount < 0 && l.lost&statement.ReadsFoundRows == 0 { // that query has had the effects of the following statements
-		l.repeat = true
+	if l.lost&statement.ReadsFoundRows == 0 && l.resumeAfterQuery(l.foundRows) {
 		return nil
 	}
 	if err := l.exec(server, clearDiagnostics, statement.ReadsDiagnostics); err != nil {
 		return err
 	}
 	return l.restoreRowCount(server)
+}
+
+// resumeAfterQuery reports whether the proxy's last statement, a query that has found the given
+// number of rows, has left the server as reinstate would.
+func (l *lastResult) resumeAfterQuery(rows uint64) bool {
+	same := l.rowCount < 0 && (l.foundRows == rows || l.lost&statement.ReadsFoundRows != 0)
+	l.repeat = l.repeat || same
+	return same
 }
 
 // reinstateWith is like reinstate, but also restores a ROW_COUNT() of 1, by selecting a user variable into itself.

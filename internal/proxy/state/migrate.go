@@ -173,8 +173,8 @@ func (s *Session) restore(conn Conn, replays, final bool) error {
 		func() error { return s.user.restore(server) },
 		ifFinal(func() error { return s.last.restoreFoundRows(server) }),
 		func() error { return s.prepared.restore(e) },
-		func() error { return e.enter(s.settings) },
-		func() error { return s.restoreVariables(server) },
+		func() error { return e.use(s.settings.schema) },
+		func() error { return s.restoreVariables(e) },
 		func() error { return s.tx.restore(server, replays) },
 		ifFinal(func() error { return server.exec(clearDiagnostics) }),
 		ifFinal(func() error { return s.last.restoreRowCount(server) }),
@@ -264,13 +264,18 @@ func (s *Session) restoreIdentity(server server) error {
 	return server.exec("SET ROLE " + s.role.argument)
 }
 
-func (s *Session) restoreVariables(server server) error {
-	all := s.settings.variables
-	assignments := make([]string, len(all))
-	for i, v := range all {
-		assignments[i] = v.assignment()
+// restoreVariables sets all variables with one statement, or one by one if that is refused.
+func (s *Session) restoreVariables(e *environment) error {
+	all, server := s.settings.variables, e.server
+	syntax := e.assignmentsFor(s.settings)
+	assignments := []string{syntax}
+	for _, v := range all {
+		assignments = append(assignments, v.assignment())
 	}
 	if err := server.exec("SET " + strings.Join(assignments, ", ")); !refused(err) {
+		return err
+	}
+	if err := e.set(syntax); err != nil {
 		return err
 	}
 	for _, v := range all {

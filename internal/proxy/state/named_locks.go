@@ -310,7 +310,7 @@ func (s *Session) ReclaimLocks(conn Conn, interrupted *Command, programs Program
 	if slices.ContainsFunc(values, func(v string) bool { return v != "1" }) {
 		return false, s.LockLost("another session has acquired it")
 	}
-	if final {
+	if final && !s.last.resumeAfterQuery(1) {
 		err = restoreFailed(s.last.reinstate(server))
 	}
 	return len(locks) < len(s.held.locks), err

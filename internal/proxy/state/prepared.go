@@ -308,21 +308,28 @@ func (e *environment) assignmentsFor(s *settings) string {
 }
 
 func (e *environment) enter(s *settings) error {
-	if s.schema != e.schema {
-		if s.schema == "" {
-			return &Obstacle{RestoreFailed, "its default schema cannot be unset"}
-		}
-		if !charset.IsASCII(s.schema) {
-			if err := e.set(useUTF8); err != nil {
-				return err
-			}
-		}
-		if err := e.command(wire.ComInitDB, s.schema); err != nil {
-			return fmt.Errorf("select the default schema: %w", err)
-		}
-		e.schema = s.schema
+	if err := e.use(s.schema); err != nil {
+		return err
 	}
 	return e.set(e.assignmentsFor(s))
+}
+
+func (e *environment) use(schema string) error {
+	switch {
+	case schema == e.schema:
+		return nil
+	case schema == "":
+		return &Obstacle{RestoreFailed, "its default schema cannot be unset"}
+	case !charset.IsASCII(schema):
+		if err := e.set(useUTF8); err != nil {
+			return err
+		}
+	}
+	if err := e.command(wire.ComInitDB, schema); err != nil {
+		return fmt.Errorf("select the default schema: %w", err)
+	}
+	e.schema = schema
+	return nil
 }
 
 func (e *environment) set(assignments string) error {

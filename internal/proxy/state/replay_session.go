@@ -201,10 +201,10 @@ func (r *Replay) restoreSettings(server server) error {
 	if err := server.exec("SET " + cmp.Or(s.settings.results, useUTF8)); err != nil {
 		return err
 	}
-	if err := e.enter(s.settings); err != nil {
+	if err := e.use(s.settings.schema); err != nil {
 		return err
 	}
-	return s.restoreVariables(server)
+	return s.restoreVariables(e)
 }
 
 // equal reports whether statements behave alike under both settings.

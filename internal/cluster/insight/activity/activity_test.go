@@ -237,10 +237,10 @@ func TestOutcomesAreReportedForTheChangeThatCausedThem(t *testing.T) {
 		return 0, 0, nil
 	}}
 	outcomes := map[int][]proxy.Outcome{
-		10:  {{Left: 9, Closed: state.Authentication}},                      // by a switchover that was canceled
-		95:  {{Left: 94, Reached: 95, Migrated: true}},                      // it has returned to the same master
-		99:  {{Left: 98, Closed: state.Transaction}},                        // by the drain
-		101: {{Left: 99, Replayed: true}, {Left: 99, Replayed: true}},       // the first of these is lost later
+		10:  {{Left: 9, Closed: state.Authentication}},                     // by a switchover that was canceled
+		95:  {{Left: 94, Reached: 95, Migrated: true}},                     // it has returned to the same master
+		99:  {{Left: 98, Closed: state.Transaction}},                       // by the drain
+		101: {{Left: 99, Replayed: true}, {Left: 99, Replayed: true}},      // the first of these is lost later
 		105: {{Left: 99, Closed: state.Lock}, {Left: 102, Replayed: true}}, // only the second belongs to the last change
 		900: {{Left: 99, RolledBack: state.ReplaySnapshot}},
 	}
