@@ -229,7 +229,8 @@ func (m *migration) abandon(err error) {
 	s.mu.Unlock()
 	if resolved && !s.continuesBatch() && d.state.CanRollBack() && (d.isInterruptible() || d.command.Analysis.Has(statement.Commit)) &&
 		(d.state.InTransaction() || d.command.Analysis.Has(statement.Insert, statement.Update, statement.Call)) && !d.command.Analysis.Has(statement.XA) {
-		_ = d.respond(wire.AppendError(nil, i.seq, state.Loss{Why: state.ReplaySessionLost}.Explain(&state.RolledBack))) // it fails only if the session has ended
+		rolledBack := state.Loss{Why: state.ReplaySessionLost}.Explain(&state.RolledBack)
+		_ = d.respond(wire.AppendError(nil, i.seq, rolledBack)) // it fails only if the session has ended
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()

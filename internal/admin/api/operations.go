@@ -215,7 +215,8 @@ func (o *PlannedOperation) Owner() string { return printable(o.By) }
 // ListedHarm returns the step's Harm, with a note about omitted sessions.
 func (e OperationEntry) ListedHarm() Harm {
 	if e.Omitted > 0 {
-		e.Incomplete = append([]string{fmt.Sprintf("%d further sessions were interrupted; 'phxsql session interrupted' lists them", e.Omitted)}, e.Incomplete...)
+		note := fmt.Sprintf("%d further sessions were interrupted; 'phxsql session interrupted' lists them", e.Omitted)
+		e.Incomplete = append([]string{note}, e.Incomplete...)
 	}
 	return e.Harm
 }

@@ -69,9 +69,9 @@ func TestOnlyIdleServerIsRestarted(t *testing.T) {
 
 func TestRepeatedRestartsAreDelayed(t *testing.T) {
 	h := &healthState{}
-	for i, want := range []time.Duration{10, 20, 40, 80, 160, 320, 600, 600} {
-		if got := (silentServer{threads: proc.Suspended}).hungAfter(h); got != want*time.Second {
-			t.Errorf("restart %d after %v, want %v", i+1, got, want*time.Second)
+	for i, want := range []int{10, 20, 40, 80, 160, 320, 600, 600} {
+		if got := (silentServer{threads: proc.Suspended}).hungAfter(h); got != time.Duration(want)*time.Second {
+			t.Errorf("restart %d after %v, want %v", i+1, got, time.Duration(want)*time.Second)
 		}
 	}
 }
