@@ -244,12 +244,15 @@ func (d *dispatcher) refuse(e *wire.Error, seq byte) error {
 	if e == &errKilled || e == &errTimedOut {
 		d.s.stages.replay.skipCommand()
 	}
+	d.s.mu.Lock()
+	d.command.Cause = d.s.stages.replay.loss
+	d.s.mu.Unlock()
 	if d.origin == withoutServer {
 		d.command.RefuseWithoutServer(e)
 	} else if err := d.command.Refuse(d, e, d.s.port.proxy.opt.Programs); err != nil {
 		return err
 	}
-	return d.respond(wire.AppendError(nil, seq, d.s.stages.replay.explain(d.s, e)))
+	return d.respond(wire.AppendError(nil, seq, d.command.Cause.Explain(e)))
 }
 
 // Do implements state.Conn.

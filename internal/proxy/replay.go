@@ -169,13 +169,6 @@ func (r *replayState) loseStatement(s *session, why state.ReplayFailure) {
 	}
 }
 
-// explain adds the reason to the error of a lost transaction.
-func (r *replayState) explain(s *session, e *wire.Error) wire.Error {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	return r.loss.Explain(e)
-}
-
 // discard frees the record of the lost transaction.
 func (r *replayState) discard(s *session, why state.ReplayFailure) {
 	r.transcript.Discard(why)

@@ -17,6 +17,8 @@ import (
 // the command arrives. A command that gets no response can therefore be passed to Describe again,
 // and sent to another server.
 type Command struct {
+	// Cause is what Refuse adds to the error for a lost transaction.
+	Cause Loss
 	// Analysis describes the statements that the command executes. It is never nil.
 	Analysis *statement.Analysis
 	// Text is the SQL text of the command's statements. Mode and Schema determine how the server
@@ -414,7 +416,7 @@ func (c *Command) Refuse(conn Conn, e *wire.Error, programs Programs) error {
 		}
 		tx = transaction{status: r.Result.Status, told: told}
 	}
-	if err := s.signal(conn, e); err != nil {
+	if err := s.signal(conn, new(c.Cause.Explain(e))); err != nil {
 		return err
 	}
 	s.tx = tx // update the transaction state last: if the server is lost before this point, the client must still be told of the rollback
