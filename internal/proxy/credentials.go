@@ -13,7 +13,8 @@ import (
 )
 
 // credentialsTimeout limits the lookup of a user's accounts on the master; see Options.Credentials.
-const credentialsTimeout = 2 * time.Second
+// Concurrent account statements can block it for seconds.
+const credentialsTimeout = 5 * time.Second
 
 // credentials checks that a client's password is still valid, before the proxy logs in with it on
 // the client's behalf. The server cannot distinguish the proxy's logins from the client's. Without

@@ -112,7 +112,7 @@ func (d *drainer) sweep(grace time.Duration) {
 		s.stop(ending{kind: endDrained})
 	case phase == protocol.PhaseCommand && s.role == roleForwarded:
 		d.notify()
-	case quiet < grace && (d.stayedAt != 0 || d.inTransaction() || !d.migrates()), d.closing == nil && time.Now().Before(d.retryAt), unread(s.socket):
+	case quiet < grace && !d.leavesAtOnce(), d.closing == nil && time.Now().Before(d.retryAt), unread(s.socket):
 	case phase < protocol.PhaseCommand && quiet >= loginGrace && s.handshake.Connecting():
 		s.stop(ending{kind: endDrained})
 	case phase != protocol.PhaseCommand || !dispatcher.ready():
@@ -121,6 +121,10 @@ func (d *drainer) sweep(grace time.Duration) {
 	case d.closable() && (!d.expectsCommand() || quiet >= nextCommandGrace):
 		s.stop(d.ending())
 	}
+}
+
+func (d *drainer) leavesAtOnce() bool {
+	return d.stayedAt == 0 && d.s.dispatcher.ready() && !d.inTransaction() && d.migrates()
 }
 
 // handOff starts the migration of an idle session, whose dispatcher must be ready.
