@@ -209,7 +209,7 @@ func (x *serviceRun) judge(t *testing.T, harm api.Harm) verdict {
 	}
 	t.Logf("failed %s", x.explain(harm))
 	for _, session := range harm.Harmed {
-		if x.relay.connectedFrom(session.Client) && strings.HasSuffix(session.Reason, "(snapshot)") {
+		if x.relay.connectedFrom(session.Client) && strings.Contains(session.Reason, " later (snapshot):") {
 			return verdictOvertaken
 		}
 	}
