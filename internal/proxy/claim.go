@@ -31,7 +31,8 @@ type claim struct {
 
 func (c claim) pending() bool { return c.locks || c.transaction }
 
-// queueClaim gives the session a ticket and returns it, or returns nil if the session has nothing to claim.
+// queueClaim gives the session a ticket and returns it, or returns nil if the session has nothing
+// to claim.
 func (m *migration) queueClaim() *order.Ticket {
 	m.s.mu.Lock()
 	defer m.s.mu.Unlock()
@@ -62,8 +63,9 @@ func (m *migration) hasMissedPhase() bool {
 	return m.claim.pending() && m.claim.position != 0 && m.claim.position < m.s.port.proxy.replays.missedEpoch.Load()
 }
 
-// dropLateClaim spares the master the login of a session that has missed the phase, because the other clients are
-// waiting. It returns an Obstacle if the session must end. The caller has acquired the dispatcher.
+// dropLateClaim spares the master the login of a session that has missed the phase, because the
+// other clients are waiting. It returns an Obstacle if the session must end. The caller has
+// acquired the dispatcher.
 func (m *migration) dropLateClaim() error {
 	s, st := m.s, &m.s.dispatcher.state
 	if !m.hasMissedPhase() {
@@ -146,7 +148,7 @@ func (m *migration) restoreAndClaim() error {
 			return m.restoreUnclaimed(err)
 		}
 	}
-	if replay != nil && claims && s.stages.replay.transcript.TooSlow(in.patience) {
+	if replay != nil && claims && s.stages.replay.transcript.TooSlow(in.stallTimeout) {
 		s.stages.replay.giveUp(s, state.ReplayLimit)
 		replay = nil
 	}
@@ -160,11 +162,12 @@ func (m *migration) restoreAndClaim() error {
 	return s.stages.replay.run(s, replay, in)
 }
 
-// claimPhase is the recovery phase as a claim sees it. The epoch is 0 if the session needs no claim.
+// claimPhase is the recovery phase as a claim sees it. The epoch is 0 if the session needs no
+// claim.
 type claimPhase struct {
-	epoch    uint64
-	patience time.Duration // see phaseLimits
-	ticket   *order.Ticket
+	epoch        uint64
+	stallTimeout time.Duration // see phaseLimits
+	ticket       *order.Ticket
 }
 
 // restoreWithLocks restores the session and its named locks. The master confirms those at once, so that they do not
@@ -228,15 +231,16 @@ func (m *migration) beginClaim() (in claimPhase, err error) {
 		return in, state.ReplayLate
 	}
 	planned, err := s.dispatcher.askMaster(in.epoch, false)
-	patience, longest := p.phaseLimits(planned)
-	in.patience, in.ticket = patience, cmp.Or(c.ticket, s.port.claims.Enter(order.Claim{}))
+	stallTimeout, longest := p.phaseLimits(planned)
+	in.stallTimeout, in.ticket = stallTimeout, cmp.Or(c.ticket, s.port.claims.Enter(order.Claim{}))
 	if planned { // the master ends a claim that is stuck
 		_ = s.dispatcher.server.SetDeadline(time.Now().Add(longest + p.opt.LoginLimit))
 	}
 	return in, err
 }
 
-// nextEpoch returns the epoch that follows the claim's own, or 0 if there is none in which it can be made.
+// nextEpoch returns the epoch that follows the claim's own, or 0 if there is none in which it can
+// be made.
 func (m *migration) nextEpoch(c claim) uint64 {
 	recovery := m.s.port.proxy.opt.Recovery
 	ctx, cancel := m.s.context(m.lookupTime())

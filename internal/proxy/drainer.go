@@ -95,8 +95,8 @@ func (d *drainer) counts() bool {
 	}
 }
 
-// sweep migrates or closes the session if it has been idle for the grace period. A session that is likely to migrate
-// does not wait for that, because its client notices nothing.
+// sweep migrates or closes the session if it has been idle for the grace period. A session that is
+// likely to migrate does not wait for that, because its client notices nothing.
 func (d *drainer) sweep(grace time.Duration) {
 	s, dispatcher := d.s, &d.s.dispatcher
 	if d.activity != s.activity || d.quietSince.IsZero() {

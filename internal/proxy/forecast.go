@@ -254,7 +254,7 @@ func (m *migration) foreseeEviction(ctx context.Context) Harm {
 	}
 	replay, why := s.stages.replay.consider(s)
 	transcript := &s.stages.replay.transcript
-	if patience, _ := s.port.proxy.phaseLimits(true); replay != nil && transcript.TooSlow(patience) {
+	if stallTimeout, _ := s.port.proxy.phaseLimits(true); replay != nil && transcript.TooSlow(stallTimeout) {
 		replay, why = nil, state.ReplayLimit
 	}
 	switch {

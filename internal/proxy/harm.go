@@ -80,7 +80,8 @@ func (s *session) readsBinaryLog() bool {
 	return s.stages.interception.streaming || s.conversation.Streaming()
 }
 
-// Harmed returns the latest harm of each session since the given time, and whether it still knows all of them.
+// Harmed returns the latest harm of each session since the given time, and whether it still knows
+// all of them.
 func (p *Proxy) Harmed(since time.Time) (list []Harm, complete bool) {
 	h := &p.harms
 	h.mu.Lock()

@@ -78,8 +78,8 @@ func (in *inspections) local(s *session) *state.Inventory {
 	inventory := in.all()[s.handshake.Greeting.Connection]
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	// The server still lists a connection that it is closing, after it has released the resources. A
-	// former master ends connections only when its gate is closed.
+	// The server still lists a connection that it is closing, after it has released the resources.
+	// A former master ends connections only when its gate is closed.
 	if !s.dispatcher.connected() || (s.port.rw && !s.port.proxy.opt.Gate()) {
 		return nil
 	}

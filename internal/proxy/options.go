@@ -49,7 +49,8 @@ type Options struct {
 	Outcomes Outcomes
 	// Recovery, if set, lets named locks and open transactions continue on the next master. It requires Outcomes.
 	Recovery Recovery
-	// RecoveryTime is the unit of the time that a new master waits for their claims; see phaseLimits.
+	// RecoveryTime is the unit of the time that a new master waits for their claims; see
+	// phaseLimits.
 	RecoveryTime time.Duration
 	// ExplainLoss, if set, asks a member why its server has closed a connection. It may block briefly.
 	ExplainLoss func(ServerConnection) Loss
@@ -140,7 +141,8 @@ type Options struct {
 	// Promoting, if set, reports whether an elected node is running and prepares to become the master. The commands
 	// of existing sessions then wait beyond HoldLimit. It must not block.
 	Promoting func() bool
-	// PeerRecovers, if set, is like Promoting, and reports whether another member is in its recovery phase.
+	// PeerRecovers, if set, is like Promoting, and reports whether another member is in its
+	// recovery phase.
 	PeerRecovers func() bool
 	// OnConnection, if set, is called for each login, failed login and end of a session. It must not
 	// block or call the proxy.

@@ -35,8 +35,9 @@ type Recovery interface {
 	LockWaiters(ctx context.Context) ([]uint64, error)
 	// Revoke records in the log that the given connections of the local server can make no claim.
 	Revoke(ctx context.Context, connections []uint32) error
-	// Successor returns the epoch after the one that contains a log position, or 0 if this node has not read its
-	// beginning. It fails if the claims of that epoch's connection may have been revoked.
+	// Successor returns the epoch after the one that contains a log position, or 0 if this node has
+	// not read its beginning. It fails if the claims of that epoch's connection may have been
+	// revoked.
 	Successor(ctx context.Context, position uint64, connection uint32) (epoch uint64, err error)
 	// IsPlanned reports whether this node has become the master of an epoch through a switchover.
 	IsPlanned(epoch uint64) bool
@@ -47,10 +48,11 @@ type Recovery interface {
 // recoveryStep is how often the progress of a phase is checked.
 const recoveryStep = 50 * time.Millisecond
 
-// phaseLimits returns how long a phase waits for claims that make no progress, and how long it lasts at most. It
-// ends earlier as soon as all members have made their claims. After a crash, the other clients have already waited,
-// and members may be lost. A planned change must carry all sessions, however slow the machines are.
-func (p *Proxy) phaseLimits(planned bool) (patience, longest time.Duration) {
+// phaseLimits returns how long a phase waits for claims that make no progress, and how long it
+// lasts at most. It ends earlier as soon as all members have made their claims. After a crash, the
+// other clients have already waited, and members may be lost. A planned change must carry all
+// sessions, however slow the machines are.
+func (p *Proxy) phaseLimits(planned bool) (stallTimeout, longest time.Duration) {
 	unit := p.opt.RecoveryTime
 	if planned {
 		return 10 * unit, 600 * unit
@@ -95,7 +97,7 @@ func (p *Proxy) masterRecovers() bool {
 
 func (p *Proxy) runPhase(phase *recoveryPhase) {
 	began := time.Now()
-	patience, longest := p.phaseLimits(phase.planned)
+	stallTimeout, longest := p.phaseLimits(phase.planned)
 	ctx, cancel := context.WithTimeout(context.Background(), longest)
 	defer cancel()
 	go func() {
@@ -106,7 +108,7 @@ func (p *Proxy) runPhase(phase *recoveryPhase) {
 		members.Wait()
 	}()
 	go p.interruptBlockedClaims(ctx, phase)
-	for wait := patience; await(nil, ctx.Done(), wait) && !phase.stalls(patience); {
+	for wait := stallTimeout; await(nil, ctx.Done(), wait) && !phase.stalls(stallTimeout); {
 		wait = recoveryStep
 	}
 	phase.mu.Lock()
@@ -154,7 +156,8 @@ func (s *session) killClaim(phase *recoveryPhase, queryOnly bool) {
 	}
 }
 
-// runningSince returns the claimants whose current command has begun before the given time, by connection ID.
+// runningSince returns the claimants whose current command has begun before the given time, by
+// connection ID.
 func (r *recoveryPhase) runningSince(t time.Time) map[uint32]*session {
 	r.mu.Lock()
 	claimants := maps.Clone(r.claimants)
@@ -170,8 +173,8 @@ func (r *recoveryPhase) runningSince(t time.Time) map[uint32]*session {
 	return running
 }
 
-// stalls reports whether claims are blocked. After a crash, those that have not begun count as slow, because their
-// sessions must log in first.
+// stalls reports whether claims are blocked. After a crash, those that have not begun count as
+// slow, because their sessions must log in first.
 func (r *recoveryPhase) stalls(limit time.Duration) bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -236,8 +239,8 @@ func (s *session) awaitRecovery(canceled <-chan struct{}) bool {
 	return true
 }
 
-// stepClaim begins the session's claim in the phase of the given epoch, or finishes it. It returns the phase, or
-// nil if that has ended.
+// stepClaim begins the session's claim in the phase of the given epoch, or finishes it. It returns
+// the phase, or nil if that has ended.
 func (s *session) stepClaim(epoch uint64, finished bool) *recoveryPhase {
 	phase := s.port.proxy.phase.Load()
 	switch {

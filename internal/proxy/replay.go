@@ -53,8 +53,8 @@ func (r *replays) snapshot() ReplayStats {
 	return s
 }
 
-// definitionsOf returns what the claims of a user have read in the recovery phase of an epoch. A claim that is late
-// can read a newer definition, but then the master confirms no further claim.
+// definitionsOf returns what the claims of a user have read in the recovery phase of an epoch. A
+// claim that is late can read a newer definition, but then the master confirms no further claim.
 func (r *replays) definitionsOf(epoch uint64, user string) *state.TableCache {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -159,7 +159,8 @@ func (r *replayState) countLoss(s *session, loss state.Loss) {
 	}
 }
 
-// loseStatement decides that the current command is not repeated. It loses its transaction, if it has one.
+// loseStatement decides that the current command is not repeated. It loses its transaction, if it
+// has one.
 func (r *replayState) loseStatement(s *session, why state.ReplayFailure) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -232,7 +233,7 @@ func (r *replayState) run(s *session, replay *state.Replay, in claimPhase) error
 	if err == nil {
 		err = replay.Run(d, state.Claim{
 			Offset:  s.migration.claim.clockOffset,
-			Join:    func(statements []order.Statement) []*order.Turn { return in.ticket.Join(statements, in.patience/2) },
+			Join:    func(statements []order.Statement) []*order.Turn { return in.ticket.Join(statements, in.stallTimeout/2) },
 			CatchUp: s.readLog, Changes: p.opt.Recovery, Tables: p.replays.definitionsOf(in.epoch, s.handshake.Login.User),
 			Confirm: func() error { return d.stepClaim(in.epoch, true) },
 		})

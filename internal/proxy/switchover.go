@@ -126,8 +126,8 @@ func (p *Proxy) DrainForSwitchover(ctx context.Context) (left int, err error) {
 	return p.drain(ctx, w.awaited)
 }
 
-// AwaitDepartures returns true when no session of this node's clients is still saving its state for a drain, or
-// has yet to begin. Only a slow machine leaves such sessions at the end of a drain.
+// AwaitDepartures returns true when no session of this node's clients is still saving its state for
+// a drain, or has yet to begin. Only a slow machine leaves such sessions at the end of a drain.
 func (p *Proxy) AwaitDepartures(ctx context.Context) bool {
 	for sessions := p.rw.all(); ; {
 		sessions = slices.DeleteFunc(sessions, func(s *session) bool { return !s.drainer.isDeparting() })

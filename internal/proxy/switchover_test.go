@@ -283,14 +283,20 @@ func TestForecastDoesNotCountTheProxysOwnQueries(t *testing.T) {
 	n, hook := startSlowNodes(t)
 	node := n.all[0]
 	execEach(t, openPool(t, node, 1)[0], "CREATE TEMPORARY TABLE scratch (id INT)")
-	began := make(chan struct{})
+	began, answer := make(chan struct{}), make(chan struct{})
 	hook.Store(new(func(map[uint32]*state.Inventory) {
 		hook.Store(nil)
 		close(began)
-		time.Sleep(200 * time.Millisecond)
+		<-answer
 	}))
 	go node.Drain(t.Context())
 	<-began
+	brief, cancel := context.WithTimeout(t.Context(), 50*time.Millisecond)
+	defer cancel()
+	if list, err := node.Foresee(brief, Forecast{Target: 2, Final: true}); err == nil || len(list) > 0 {
+		t.Errorf("the forecast has not waited for the inspection: %+v, %v", list, err)
+	}
+	close(answer)
 	list, err := node.Foresee(t.Context(), Forecast{Target: 2, Final: true})
 	if err != nil || len(list) != 1 || !strings.Contains(list[0].Reason, "temporary table") {
 		t.Errorf("got %+v, %v", list, err)

@@ -8,10 +8,12 @@ import (
 )
 
 // A detached session waits for a master without a limit while its client is idle. A command waits for
-// Options.HoldLimit, which is reset while an elected node prepares to become the master, and during its recovery phase.
+// Options.HoldLimit, which is reset while an elected node prepares to become the master, and during
+// its recovery phase.
 
 const (
-	// maxCommandWait limits the extension for a promotion. The master itself limits its recovery phase.
+	// maxCommandWait limits the extension for a promotion. The master itself limits its recovery
+	// phase.
 	maxCommandWait = 2 * time.Minute
 	// promotionPoll is how often a session without a route checks Options.Promoting.
 	promotionPoll = 250 * time.Millisecond

@@ -8,7 +8,8 @@ import (
 
 // When a node or the master is lost, thousands of sessions can need a server at once. Only those that hold
 // a slot try to connect. Otherwise their attempts would delay the election, and their logins the clients that
-// are working. Sessions that migrate have their own slots, so that they do not queue behind new ones.
+// are working. Sessions that migrate have their own slots, so that they do not queue behind new
+// ones.
 // Those with a claim precede them, and keep their place until the claim is done; see package order.
 const (
 	newSessionSlots = 8
@@ -42,7 +43,8 @@ func (s *session) beginConnecting(hold time.Duration) *connecting {
 	return c
 }
 
-// awaitTurn precedes each attempt. It returns false if the session has missed the recovery phase meanwhile.
+// awaitTurn precedes each attempt. It returns false if the session has missed the recovery phase
+// meanwhile.
 func (c *connecting) awaitTurn() bool {
 	if !c.migrating {
 		return true

@@ -42,7 +42,8 @@ const (
 	Discarded Kind = "discarded"
 	// Crashed: the server of a node other than the master exited unexpectedly.
 	Crashed Kind = "crashed"
-	// HungServerKilled: a node killed its server, which neither responded nor worked, to restart it.
+	// HungServerKilled: a node killed its server, which neither responded nor worked, to restart
+	// it.
 	HungServerKilled Kind = "hung_server_killed"
 	// NodeCrashed: the process of a node other than the master ended without a shutdown, and has now restarted.
 	NodeCrashed Kind = "node_crashed"

@@ -58,10 +58,10 @@ type Ticket struct {
 	admitted chan struct{}
 	left     bool
 
-	joined   chan struct{} // closed when turns is final
-	join     sync.Once
-	turns    []*Turn       // only those that lock rows
-	patience time.Duration // the remaining time that the turns may wait
+	joined     chan struct{} // closed when turns is final
+	join       sync.Once
+	turns      []*Turn       // only those that lock rows
+	waitBudget time.Duration // the remaining time that the turns may wait
 }
 
 // Enter returns a new ticket. Await must follow, and Leave at the end.

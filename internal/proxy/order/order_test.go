@@ -11,7 +11,7 @@ import (
 )
 
 func TestStatementWaitsOnlyForEarlierRivals(t *testing.T) {
-	const patience, joins = 3 * time.Second, time.Second
+	const waitBudget, joins = 3 * time.Second, time.Second
 	at := func(second int64, commutes bool, tables ...statement.Name) []Statement {
 		return []Statement{{Ended: time.Unix(second, 0), Tables: tables, Commutes: commutes}}
 	}
@@ -23,16 +23,16 @@ func TestStatementWaitsOnlyForEarlierRivals(t *testing.T) {
 		"later":       {at(3, false, 1), at(2, false, 1), time.Second, 0},
 		"other table": {at(1, false, 1), at(2, false, 3), time.Second, joins},
 		"two inserts": {at(1, true, 1), at(2, true, 1), time.Second, joins},
-		"stalled":     {append(at(0, false, 1), at(1, false, 1)...), at(2, false, 1), time.Hour, patience},
+		"stalled":     {append(at(0, false, 1), at(1, false, 1)...), at(2, false, 1), time.Hour, waitBudget},
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			var q Queue
 			rival, own := q.Enter(Claim{Began: c.rival[0].Ended}), q.Enter(Claim{Began: c.own[0].Ended})
 			<-rival.Await()
 			<-own.Await()
-			time.AfterFunc(joins, func() { time.AfterFunc(c.done, rival.Join(c.rival, patience)[0].Done) })
+			time.AfterFunc(joins, func() { time.AfterFunc(c.done, rival.Join(c.rival, waitBudget)[0].Done) })
 			began := time.Now()
-			own.Join(c.own, patience)[0].Wait()
+			own.Join(c.own, waitBudget)[0].Wait()
 			if got := time.Since(began); got != c.want {
 				t.Errorf("%s: waited %v, want %v", name, got, c.want)
 			}
@@ -41,7 +41,8 @@ func TestStatementWaitsOnlyForEarlierRivals(t *testing.T) {
 }
 
 // claimAll makes claims, of which every tenth has a lock, and returns their numbers in the order in
-// which they have ended before the limit. A claim waits for the latency, and needs a shared processor for 1 ms.
+// which they have ended before the limit. A claim waits for the latency, and needs a shared
+// processor for 1 ms.
 func claimAll(claims int, latency, limit time.Duration) (ended []int) {
 	var q Queue
 	var all sync.WaitGroup

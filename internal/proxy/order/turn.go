@@ -35,12 +35,12 @@ type Turn struct {
 
 // Join returns a turn for each statement of the claim. Together they wait for the given time at
 // most. The caller must call Done for each turn, even if the replay fails.
-func (t *Ticket) Join(statements []Statement, patience time.Duration) []*Turn {
+func (t *Ticket) Join(statements []Statement, waitBudget time.Duration) []*Turn {
 	turns := make([]*Turn, len(statements))
 	for i, s := range statements {
 		turns[i] = &Turn{Statement: s, ticket: t, done: make(chan struct{})}
 	}
-	t.patience = patience
+	t.waitBudget = waitBudget
 	t.join.Do(func() {
 		t.turns = slices.DeleteFunc(slices.Clone(turns), func(x *Turn) bool { return len(x.Tables) == 0 })
 		close(t.joined)
@@ -72,13 +72,13 @@ func (t *Turn) Wait() {
 
 // await reports whether the channel was closed in time.
 func (t *Ticket) await(event <-chan struct{}) bool {
-	if !isClosed(event) && t.patience > 0 {
+	if !isClosed(event) && t.waitBudget > 0 {
 		began := time.Now()
 		select {
 		case <-event:
-		case <-time.After(t.patience):
+		case <-time.After(t.waitBudget):
 		}
-		t.patience -= time.Since(began)
+		t.waitBudget -= time.Since(began)
 	}
 	return isClosed(event)
 }

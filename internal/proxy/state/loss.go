@@ -11,7 +11,8 @@ import (
 	"github.com/phxsql/phxsql/internal/proxy/protocol"
 )
 
-// ReplayFailure says why an open transaction was not continued on the next master. It is a metric label.
+// ReplayFailure says why an open transaction was not continued on the next master. It is a metric
+// label.
 type ReplayFailure string
 
 func (f ReplayFailure) Error() string { return "the transaction was not replayed: " + string(f) }

@@ -279,7 +279,8 @@ func (s *Session) LockLost(why string) error {
 //
 // The interrupted command can be nil. If it is the final release of a lock, a rival may hold that lock by now.
 // The lock is then left out, and the first result is true: the client must get the response of Command.ConfirmRelease.
-// The parameter final is false if statements are replayed next, which restores the values of the last result.
+// The parameter final is false if statements are replayed next, which restores the values of the
+// last result.
 func (s *Session) ReclaimLocks(conn Conn, interrupted *Command, programs Programs, final bool) (released bool, err error) {
 	locks := s.held.locks
 	if interrupted != nil && interrupted.mayRelease(programs) {

@@ -157,14 +157,16 @@ func (r *Replay) run(conn Replayer, claim Claim) error {
 	return r.reinstate(server, before)
 }
 
-// reinstate combines the values of the last result from before the replay with those that the steps have recreated.
+// reinstate combines the values of the last result from before the replay with those that the steps
+// have recreated.
 func (r *Replay) reinstate(server server, before lastResult) error {
 	s := r.session
 	var recreated statement.Effects
 	if r.recreatesFoundRows() {
 		recreated = before.lost & statement.ReadsFoundRows
 	}
-	// The transaction's last command need not be a recorded one, so the other values remain as they were.
+	// The transaction's last command need not be a recorded one, so the other values remain as they
+	// were.
 	before.lost = before.lost&^statement.ReadsInsertID | s.last.lost&statement.ReadsInsertID
 	before.unknown = s.last.unknown & statement.ReadsInsertID
 	before.insertID = s.last.insertID // a step may have read it

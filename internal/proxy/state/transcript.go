@@ -377,9 +377,10 @@ func (t *Transcript) Discard(why ReplayFailure) {
 // Failure returns the reason why the open transaction is not being recorded, if there is one.
 func (t *Transcript) Failure() ReplayFailure { return t.failure }
 
-// TooSlow reports whether a replay is unlikely to fit into a recovery phase that waits for the given time without
-// progress. Many short statements may take longer than one, because each of them is progress.
-func (t *Transcript) TooSlow(patience time.Duration) bool {
+// TooSlow reports whether a replay is unlikely to fit into a recovery phase that waits for the
+// given time without progress. Many short statements may take longer than one, because each of them
+// is progress.
+func (t *Transcript) TooSlow(stallTimeout time.Duration) bool {
 	if t.Empty() {
 		return false
 	}
@@ -391,7 +392,7 @@ func (t *Transcript) TooSlow(patience time.Duration) bool {
 			slowest = &t.steps[i]
 		}
 	}
-	if slowest.took <= patience/2 && sum <= 2*patience {
+	if slowest.took <= stallTimeout/2 && sum <= 2*stallTimeout {
 		return false
 	}
 	t.suspect = slowest

@@ -31,7 +31,8 @@ const (
 	// maxSilence is how long the phase waits for a sign of life from the previous master. A master that was lost
 	// silently still counts as alive when its successor begins.
 	maxSilence = 100 * time.Millisecond
-	// maxHandOver is the longest time from a switchover's last request to the target until its recovery phase.
+	// maxHandOver is the longest time from a switchover's last request to the target until its
+	// recovery phase.
 	maxHandOver = time.Minute
 	// maxRevoked limits the remembered revocations. At the limit, all earlier claims count as revoked.
 	maxRevoked = 500_000

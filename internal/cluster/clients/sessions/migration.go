@@ -55,7 +55,8 @@ func (m *Members) Detached(ctx context.Context, add func(proxy.Detached)) {
 }
 
 // Harmed returns the sessions of all members that a change of master has harmed since the given time, and the
-// reasons why there may be more. It waits for the sessions that are still migrating, as long as they make progress.
+// reasons why there may be more. It waits for the sessions that are still migrating, as long as
+// they make progress.
 func (c *Clients) Harmed(ctx context.Context, since time.Time) (all []api.HarmedSession, incomplete []string) {
 	for settled := false; ; {
 		var reports []harmReport

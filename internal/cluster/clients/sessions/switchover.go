@@ -62,8 +62,8 @@ func (c *Clients) Postpone(ctx context.Context, p proxy.Postponement) {
 	c.tasks.PostponeEvents(limited, p.For)
 }
 
-// AwaitDepartures returns when all sessions that can save their state have left this master, or when ctx ends. It
-// does not wait for a member that fails to respond.
+// AwaitDepartures returns when all sessions that can save their state have left this master, or
+// when ctx ends. It does not wait for a member that fails to respond.
 func (c *Clients) AwaitDepartures(ctx context.Context) {
 	for ctx.Err() == nil {
 		clients := c.proxy.Clients()

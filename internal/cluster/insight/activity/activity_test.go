@@ -225,7 +225,8 @@ func TestMemoryUseIsBoundedInWorstCase(t *testing.T) {
 	}
 }
 
-// The master changes at the seconds 100 and 103, which are also the log positions of the epochs 2 and 3.
+// The master changes at the seconds 100 and 103, which are also the log positions of the epochs 2
+// and 3.
 func TestOutcomesAreReportedForTheChangeThatCausedThem(t *testing.T) {
 	second := 0
 	o := sessionOutcomes{epochAfter: func(left paxos.Instance) (paxos.Instance, uint64, error) {

@@ -57,7 +57,8 @@ type Options struct {
 	// VerifyChanges returns a refusal unless the definitions and accounts that a member has changed
 	// equal the master's; see consistency.Checker.VerifyChanges.
 	VerifyChanges func(context.Context, paxos.NodeID) *api.Error
-	// AwaitRecovery is proxy.Proxy.AwaitRecovery. Sessions that miss a whole epoch lose their locks and transactions.
+	// AwaitRecovery is proxy.Proxy.AwaitRecovery. Sessions that miss a whole epoch lose their locks
+	// and transactions.
 	AwaitRecovery func(canceled <-chan struct{})
 	// ReviewCounters is autoincrement.Keeper.Review. It may be nil.
 	ReviewCounters func(context.Context)
