@@ -28,11 +28,9 @@ func TestFollowersAndRestoresHaveHistograms(t *testing.T) {
 	backup.Await(t)
 	checkHistogramStatements(t, ctx, c)
 
-	want := valueOn(t, ctx, fixture.Master(t, c, ctx), histogramsQuery)
-	checkHistogramsAreMendedOrReported(t, ctx, c, want)
-
 	// The master updates a histogram with AUTO UPDATE, without a statement in the log.
 	master := fixture.Master(t, c, ctx)
+	want := valueOn(t, ctx, master, histogramsQuery)
 	fixture.NoError(t, c.Exec(ctx, "INSERT INTO shop.`ordré` (id, a) SELECT id + 2000, 9 FROM shop.`ordré`"))
 	testenv.Eventually(t, "the master updates the histogram", func() bool { return valueOn(t, ctx, master, histogramsQuery) != want })
 	want = valueOn(t, ctx, master, histogramsQuery)
@@ -42,6 +40,10 @@ func TestFollowersAndRestoresHaveHistograms(t *testing.T) {
 		fixture.NoError(t, fixture.CheckValue(c, n, histogramsQuery, want))
 	})
 	awaitOnAll(t, ctx, c, histogramsQuery, want)
+
+	// This must follow the restore. After the switchover, the follower takes another full backup,
+	// which could otherwise hold the histograms that this check changes behind the log.
+	checkHistogramsAreMendedOrReported(t, ctx, c, want)
 }
 
 // checkHistogramStatements requires that a follower has a statement's effects as soon as it has its GTID.
