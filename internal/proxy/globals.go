@@ -10,11 +10,11 @@ import (
 	"strings"
 
 	"github.com/phxsql/phxsql/internal/mysql/rewrite"
-	"github.com/phxsql/phxsql/internal/mysql/sqltext"
 	"github.com/phxsql/phxsql/internal/mysql/wire"
 	"github.com/phxsql/phxsql/internal/proxy/protocol"
 	"github.com/phxsql/phxsql/internal/proxy/state"
 	"github.com/phxsql/phxsql/internal/proxy/statement"
+	"github.com/phxsql/phxsql/internal/sql/sqltext"
 )
 
 // No client has the privilege to set global variables, so the proxy handles an administrator's SET

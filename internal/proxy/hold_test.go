@@ -13,10 +13,10 @@ import (
 	"time"
 
 	"github.com/phxsql/phxsql/internal/harness/testenv"
-	"github.com/phxsql/phxsql/internal/mysql/sqltext"
 	"github.com/phxsql/phxsql/internal/mysql/wire"
 	"github.com/phxsql/phxsql/internal/proxy/lifecycle"
 	"github.com/phxsql/phxsql/internal/proxy/limit"
+	"github.com/phxsql/phxsql/internal/sql/sqltext"
 )
 
 // holdingNodes are proxies that can hold a command for each reason. The first one is the master.

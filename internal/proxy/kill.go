@@ -11,9 +11,9 @@ import (
 	"time"
 
 	"github.com/phxsql/phxsql/internal/mysql/rewrite"
-	"github.com/phxsql/phxsql/internal/mysql/sqltext"
 	"github.com/phxsql/phxsql/internal/mysql/wire"
 	"github.com/phxsql/phxsql/internal/proxy/protocol"
+	"github.com/phxsql/phxsql/internal/sql/sqltext"
 )
 
 // Members is the proxy's access to the client sessions of the other members. A member that does not

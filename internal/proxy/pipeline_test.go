@@ -9,9 +9,9 @@ import (
 
 	"github.com/go-sql-driver/mysql"
 
-	"github.com/phxsql/phxsql/internal/mysql/sqltext"
 	"github.com/phxsql/phxsql/internal/mysql/wire"
 	"github.com/phxsql/phxsql/internal/proxy/limit"
+	"github.com/phxsql/phxsql/internal/sql/sqltext"
 )
 
 // fuzzedSessions has the seeds of FuzzStages. Each line is a command.

@@ -3,9 +3,9 @@ package proxy
 import (
 	"testing"
 
-	"github.com/phxsql/phxsql/internal/mysql/sqltext"
 	"github.com/phxsql/phxsql/internal/mysql/wire"
 	"github.com/phxsql/phxsql/internal/proxy/protocol"
+	"github.com/phxsql/phxsql/internal/sql/sqltext"
 )
 
 // Without session trackers, only the login tells in which character set a backslash can be half of a character.

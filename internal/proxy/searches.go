@@ -1,9 +1,9 @@
 package proxy
 
 import (
-	"github.com/phxsql/phxsql/internal/mysql/sqltext"
 	"github.com/phxsql/phxsql/internal/mysql/wire"
 	"github.com/phxsql/phxsql/internal/platform/socket"
+	"github.com/phxsql/phxsql/internal/sql/sqltext"
 )
 
 // SearchGuard keeps clients from searching FULLTEXT indexes of the local server that may miss rows.

@@ -13,9 +13,9 @@ import (
 	"testing"
 	"time"
 
-	"github.com/phxsql/phxsql/internal/mysql/sqltext"
 	"github.com/phxsql/phxsql/internal/mysql/wire"
 	"github.com/phxsql/phxsql/internal/proxy/protocol"
+	"github.com/phxsql/phxsql/internal/sql/sqltext"
 )
 
 // scriptedStream answers a dump request with the bytes that a test supplies. When its session ends, it writes the

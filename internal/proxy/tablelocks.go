@@ -4,9 +4,9 @@ import (
 	"math"
 	"sync"
 
-	"github.com/phxsql/phxsql/internal/mysql/sqltext"
 	"github.com/phxsql/phxsql/internal/mysql/wire"
 	"github.com/phxsql/phxsql/internal/proxy/protocol"
+	"github.com/phxsql/phxsql/internal/sql/sqltext"
 )
 
 // tableLocks tracks which sessions of the master may hold write locks from LOCK TABLES, so that the

@@ -4,10 +4,10 @@ import (
 	"bytes"
 	"sync"
 
-	"github.com/phxsql/phxsql/internal/mysql/sqltext"
 	"github.com/phxsql/phxsql/internal/mysql/wire"
 	"github.com/phxsql/phxsql/internal/proxy/protocol"
 	"github.com/phxsql/phxsql/internal/proxy/state"
+	"github.com/phxsql/phxsql/internal/sql/sqltext"
 )
 
 // tap samples a session of an external server, whose bytes the proxy relays unchanged. It reads copies of those

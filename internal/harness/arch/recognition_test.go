@@ -39,8 +39,8 @@ func TestModeOfClientTextIsNotGuessed(t *testing.T) {
 
 // semicolonReaders are the files that look for the end of a statement themselves. The list should only shrink.
 var semicolonReaders = []string{
-	"internal/mysql/fingerprint/fingerprint.go",
-	"internal/mysql/fingerprint/syntax.go",
+	"internal/sql/fingerprint/fingerprint.go",
+	"internal/sql/fingerprint/syntax.go",
 	"internal/mysql/rowsafety/body.go",
 	"internal/mysql/rowsafety/cycle.go",
 	"internal/mysql/rowsafety/system.go",
@@ -59,7 +59,7 @@ var semicolonReaders = []string{
 
 func TestReadersOfClientTextAreListed(t *testing.T) {
 	splits := regexp.MustCompile(`";"|';'|rewrite\.Split\(`)
-	dirs := append([]string{"internal/mysql/fingerprint/"}, clientTextReaders...)
+	dirs := append([]string{"internal/sql/fingerprint/"}, clientTextReaders...)
 	for _, file := range files(t, ".go") {
 		name, _ := filepath.Rel(root, file)
 		if strings.HasSuffix(name, "_test.go") || !slices.ContainsFunc(dirs, func(dir string) bool { return strings.HasPrefix(name, dir) }) {

@@ -16,7 +16,7 @@ import (
 	"testing"
 
 	"github.com/phxsql/phxsql/internal/harness/testenv"
-	"github.com/phxsql/phxsql/internal/mysql/sqltext"
+	"github.com/phxsql/phxsql/internal/sql/sqltext"
 )
 
 // Settings is the SET statement that prepares a session for the generated statements. Create and

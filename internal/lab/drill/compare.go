@@ -8,7 +8,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/phxsql/phxsql/internal/mysql/sqltext"
+	"github.com/phxsql/phxsql/internal/sql/sqltext"
 )
 
 // convergeTimeout is how long a comparison waits for the members' GTID sets to become equal. Even

@@ -6,7 +6,7 @@ import (
 	"strings"
 
 	"github.com/phxsql/phxsql/internal/migration/hosting"
-	"github.com/phxsql/phxsql/internal/mysql/sqltext"
+	"github.com/phxsql/phxsql/internal/sql/sqltext"
 )
 
 // Name identifies an account or a role.

@@ -8,7 +8,7 @@ import (
 	"reflect"
 	"strings"
 
-	"github.com/phxsql/phxsql/internal/mysql/sqltext"
+	"github.com/phxsql/phxsql/internal/sql/sqltext"
 )
 
 // The cluster reserves these keys in the JSON object of an account's ATTRIBUTE clause. Under

@@ -4,7 +4,7 @@ import (
 	"slices"
 
 	"github.com/phxsql/phxsql/internal/mysql/rewrite"
-	"github.com/phxsql/phxsql/internal/mysql/sqltext"
+	"github.com/phxsql/phxsql/internal/sql/sqltext"
 )
 
 // restrictions returns the partial revokes of a source account that the cluster cannot represent.

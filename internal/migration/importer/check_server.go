@@ -8,8 +8,8 @@ import (
 	"strings"
 
 	"github.com/phxsql/phxsql/internal/mysql/catalog"
-	"github.com/phxsql/phxsql/internal/mysql/sqltext"
 	"github.com/phxsql/phxsql/internal/mysql/wire"
+	"github.com/phxsql/phxsql/internal/sql/sqltext"
 )
 
 func (c *checker) preparedTransactions(ctx context.Context) error {

@@ -4,8 +4,8 @@ import (
 	"strings"
 
 	"github.com/phxsql/phxsql/internal/migration/acl"
-	"github.com/phxsql/phxsql/internal/mysql/sqltext"
 	"github.com/phxsql/phxsql/internal/mysql/table"
+	"github.com/phxsql/phxsql/internal/sql/sqltext"
 )
 
 // autoIncrement returns the tokens of the table option "AUTO_INCREMENT = n", if the table's

@@ -5,7 +5,7 @@ import (
 	"testing"
 
 	"github.com/phxsql/phxsql/internal/mysql/catalog"
-	"github.com/phxsql/phxsql/internal/mysql/sqltext"
+	"github.com/phxsql/phxsql/internal/sql/sqltext"
 )
 
 func TestVersionsAreParsedAndOrdered(t *testing.T) {

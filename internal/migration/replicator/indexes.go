@@ -8,8 +8,8 @@ import (
 	"strings"
 
 	"github.com/phxsql/phxsql/internal/migration/filter"
-	"github.com/phxsql/phxsql/internal/mysql/sqltext"
 	"github.com/phxsql/phxsql/internal/mysql/table"
+	"github.com/phxsql/phxsql/internal/sql/sqltext"
 )
 
 // MySQL creates an index for a foreign key that has none. It silently drops that index when another

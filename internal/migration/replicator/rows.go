@@ -7,9 +7,9 @@ import (
 	"slices"
 
 	"github.com/phxsql/phxsql/internal/mysql/binlog"
-	"github.com/phxsql/phxsql/internal/mysql/ddl"
 	"github.com/phxsql/phxsql/internal/mysql/rowevent"
 	"github.com/phxsql/phxsql/internal/mysql/table"
+	"github.com/phxsql/phxsql/internal/sql/ddl"
 )
 
 // Table map and row events both begin with a table ID (u48) and flags (u16).

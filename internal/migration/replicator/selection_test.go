@@ -5,9 +5,9 @@ import (
 	"testing"
 
 	"github.com/phxsql/phxsql/internal/migration/filter"
-	"github.com/phxsql/phxsql/internal/mysql/ddl"
 	"github.com/phxsql/phxsql/internal/mysql/queryevent"
-	"github.com/phxsql/phxsql/internal/mysql/sqltext"
+	"github.com/phxsql/phxsql/internal/sql/ddl"
+	"github.com/phxsql/phxsql/internal/sql/sqltext"
 )
 
 func selectionOf(text string) selection {

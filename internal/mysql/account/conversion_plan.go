@@ -11,7 +11,7 @@ import (
 
 	"github.com/phxsql/phxsql/internal/mysql/credential"
 	"github.com/phxsql/phxsql/internal/mysql/rewrite"
-	"github.com/phxsql/phxsql/internal/mysql/sqltext"
+	"github.com/phxsql/phxsql/internal/sql/sqltext"
 )
 
 // patternAttribute is the account attribute in which earlier releases record how they have expanded

@@ -6,7 +6,7 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/batch"
 	"github.com/phxsql/phxsql/internal/mysql/rewrite"
 	"github.com/phxsql/phxsql/internal/mysql/sqladmin"
-	"github.com/phxsql/phxsql/internal/mysql/sqltext"
+	"github.com/phxsql/phxsql/internal/sql/sqltext"
 )
 
 // agentAccountOptions are the clauses that follow the password in CREATE USER for the agent

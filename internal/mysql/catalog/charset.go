@@ -7,8 +7,8 @@ import (
 	"regexp"
 	"strings"
 
-	"github.com/phxsql/phxsql/internal/mysql/sqltext"
 	"github.com/phxsql/phxsql/internal/mysql/table"
+	"github.com/phxsql/phxsql/internal/sql/sqltext"
 )
 
 // ErrUnrepresentable means that a name or comment of an object contains characters that do not

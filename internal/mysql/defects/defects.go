@@ -12,7 +12,7 @@ package defects
 import (
 	"slices"
 
-	"github.com/phxsql/phxsql/internal/mysql/sqltext"
+	"github.com/phxsql/phxsql/internal/sql/sqltext"
 )
 
 // Defect is an entry of the table.

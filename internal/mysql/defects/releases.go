@@ -6,7 +6,7 @@ import (
 	"strings"
 
 	"github.com/phxsql/phxsql/internal/mysql/install"
-	"github.com/phxsql/phxsql/internal/mysql/sqltext"
+	"github.com/phxsql/phxsql/internal/sql/sqltext"
 )
 
 // recommended is the oldest patch release of each LTS series that is installed without a warning.

@@ -5,7 +5,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/phxsql/phxsql/internal/mysql/sqltext"
+	"github.com/phxsql/phxsql/internal/sql/sqltext"
 )
 
 // Statement is a client's statement that is valid in the release From, and is to run in the release To.

@@ -2,7 +2,7 @@
 // passwords and values.
 package logtext
 
-import "github.com/phxsql/phxsql/internal/mysql/sqltext"
+import "github.com/phxsql/phxsql/internal/sql/sqltext"
 
 // Class says what a statement can change.
 type Class uint8

@@ -4,8 +4,8 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/phxsql/phxsql/internal/mysql/sqltext"
 	"github.com/phxsql/phxsql/internal/platform/display"
+	"github.com/phxsql/phxsql/internal/sql/sqltext"
 )
 
 // MaxLength is the length in bytes at which a text is truncated.

@@ -6,8 +6,8 @@ import (
 	"unicode"
 
 	"github.com/phxsql/phxsql/internal/mysql/rewrite"
-	"github.com/phxsql/phxsql/internal/mysql/sqltext"
 	"github.com/phxsql/phxsql/internal/platform/display"
+	"github.com/phxsql/phxsql/internal/sql/sqltext"
 )
 
 // UnknownMode is the syntax of a text whose session's sql_mode is not known, as in the process list.

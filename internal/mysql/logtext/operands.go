@@ -3,7 +3,7 @@ package logtext
 import (
 	"strings"
 
-	"github.com/phxsql/phxsql/internal/mysql/sqltext"
+	"github.com/phxsql/phxsql/internal/sql/sqltext"
 )
 
 // A value without its quotes, as in SET password = secret, is a valid column name until the server looks it up.

@@ -3,8 +3,8 @@ package logtext
 import (
 	"strings"
 
-	"github.com/phxsql/phxsql/internal/mysql/sqltext"
 	"github.com/phxsql/phxsql/internal/platform/display"
+	"github.com/phxsql/phxsql/internal/sql/sqltext"
 )
 
 const (

@@ -3,7 +3,7 @@ package mariadb
 import (
 	"strings"
 
-	"github.com/phxsql/phxsql/internal/mysql/sqltext"
+	"github.com/phxsql/phxsql/internal/sql/sqltext"
 )
 
 // ClosestCollation returns the MySQL collation that is closest to a MariaDB collation, and whether

@@ -3,7 +3,7 @@ package mariadb
 import (
 	"slices"
 
-	"github.com/phxsql/phxsql/internal/mysql/sqltext"
+	"github.com/phxsql/phxsql/internal/sql/sqltext"
 )
 
 // DumpedTable is like Table, for a CREATE TABLE statement of a dump that may also come from MySQL.

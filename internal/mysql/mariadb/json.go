@@ -7,7 +7,7 @@ import (
 	"errors"
 	"io"
 
-	"github.com/phxsql/phxsql/internal/mysql/sqltext"
+	"github.com/phxsql/phxsql/internal/sql/sqltext"
 )
 
 // JSONColumns returns the columns that a table definition constrains with JSON_VALID.

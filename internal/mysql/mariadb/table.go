@@ -6,7 +6,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/phxsql/phxsql/internal/mysql/sqltext"
+	"github.com/phxsql/phxsql/internal/sql/sqltext"
 )
 
 // textTypes maps the data types that MySQL lacks to the types that hold their text form.

@@ -7,7 +7,7 @@ import (
 	"regexp"
 	"strings"
 
-	"github.com/phxsql/phxsql/internal/mysql/sqltext"
+	"github.com/phxsql/phxsql/internal/sql/sqltext"
 )
 
 var optionForm = regexp.MustCompile(`^[A-Za-z][A-Za-z0-9_-]*$`)

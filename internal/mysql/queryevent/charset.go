@@ -6,7 +6,7 @@ import (
 	"errors"
 
 	"github.com/phxsql/phxsql/internal/mysql/binlog"
-	"github.com/phxsql/phxsql/internal/mysql/charset"
+	"github.com/phxsql/phxsql/internal/sql/charset"
 )
 
 // ErrUnconvertible means that no query event makes a replica store what a statement has stored.

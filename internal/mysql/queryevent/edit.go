@@ -8,8 +8,8 @@ import (
 	"time"
 
 	"github.com/phxsql/phxsql/internal/mysql/binlog"
-	"github.com/phxsql/phxsql/internal/mysql/charset"
-	"github.com/phxsql/phxsql/internal/mysql/sqltext"
+	"github.com/phxsql/phxsql/internal/sql/charset"
+	"github.com/phxsql/phxsql/internal/sql/sqltext"
 )
 
 // utf8mb4General is the ID of utf8mb4_general_ci, which every supported server has.

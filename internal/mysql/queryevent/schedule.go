@@ -4,7 +4,7 @@ import (
 	"cmp"
 	"strings"
 
-	"github.com/phxsql/phxsql/internal/mysql/ddl"
+	"github.com/phxsql/phxsql/internal/sql/ddl"
 )
 
 // EventName identifies a scheduled event, in UTF-8. Event names are case-insensitive, so Name is in

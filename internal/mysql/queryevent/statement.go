@@ -3,8 +3,8 @@ package queryevent
 import (
 	"strings"
 
-	"github.com/phxsql/phxsql/internal/mysql/ddl"
-	"github.com/phxsql/phxsql/internal/mysql/sqltext"
+	"github.com/phxsql/phxsql/internal/sql/ddl"
+	"github.com/phxsql/phxsql/internal/sql/sqltext"
 )
 
 // RoutineChange is what a statement does to a stored routine.

@@ -3,7 +3,7 @@ package rewrite
 import (
 	"slices"
 
-	"github.com/phxsql/phxsql/internal/mysql/sqltext"
+	"github.com/phxsql/phxsql/internal/sql/sqltext"
 )
 
 // DropUserProcedure names the stored procedure that drops an account. Its arguments are the

@@ -5,7 +5,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/phxsql/phxsql/internal/mysql/sqltext"
+	"github.com/phxsql/phxsql/internal/sql/sqltext"
 )
 
 func TestOnlyQueriesOfReplacedPrivilegesAreRewritten(t *testing.T) {

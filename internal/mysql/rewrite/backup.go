@@ -4,7 +4,7 @@ import (
 	"cmp"
 	"slices"
 
-	"github.com/phxsql/phxsql/internal/mysql/sqltext"
+	"github.com/phxsql/phxsql/internal/sql/sqltext"
 )
 
 // InstanceLocks names the procedures in the mysql schema that take and release the backup lock.

@@ -4,7 +4,7 @@ import (
 	"cmp"
 	"testing"
 
-	"github.com/phxsql/phxsql/internal/mysql/sqltext"
+	"github.com/phxsql/phxsql/internal/sql/sqltext"
 )
 
 func TestColumnCompressionIsRemovedFromReplicatedDDL(t *testing.T) {

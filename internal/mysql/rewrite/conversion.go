@@ -3,7 +3,7 @@ package rewrite
 import (
 	"strings"
 
-	"github.com/phxsql/phxsql/internal/mysql/sqltext"
+	"github.com/phxsql/phxsql/internal/sql/sqltext"
 )
 
 // Earlier PhxSQL releases run with partial_revokes=ON. A cluster later converts its grants so that

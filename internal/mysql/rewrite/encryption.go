@@ -3,7 +3,7 @@ package rewrite
 import (
 	"strings"
 
-	"github.com/phxsql/phxsql/internal/mysql/sqltext"
+	"github.com/phxsql/phxsql/internal/sql/sqltext"
 )
 
 // schemaEncryption replaces ENCRYPTION='N' in the definition of a database. A dump of a plain server has

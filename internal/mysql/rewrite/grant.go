@@ -5,7 +5,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/phxsql/phxsql/internal/mysql/sqltext"
+	"github.com/phxsql/phxsql/internal/sql/sqltext"
 )
 
 // equivalents maps overly broad global privileges to the narrower privileges that tools actually

@@ -1,6 +1,6 @@
 package rewrite
 
-import "github.com/phxsql/phxsql/internal/mysql/sqltext"
+import "github.com/phxsql/phxsql/internal/sql/sqltext"
 
 // Kill parses KILL [CONNECTION | QUERY] and returns its operand, if that is a number, a string or a
 // user variable, possibly in parentheses. It reports false for any other script.

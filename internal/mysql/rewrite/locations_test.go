@@ -4,7 +4,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/phxsql/phxsql/internal/mysql/sqltext"
+	"github.com/phxsql/phxsql/internal/sql/sqltext"
 )
 
 func TestTablespaceAndDirectoryOptionsAreRemoved(t *testing.T) {

@@ -3,7 +3,7 @@ package rewrite
 import (
 	"strings"
 
-	"github.com/phxsql/phxsql/internal/mysql/sqltext"
+	"github.com/phxsql/phxsql/internal/sql/sqltext"
 )
 
 // modeTracker tracks changes to sql_mode and character_set_client within a multi-statement text.

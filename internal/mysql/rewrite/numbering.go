@@ -3,8 +3,8 @@ package rewrite
 import (
 	"slices"
 
-	"github.com/phxsql/phxsql/internal/mysql/ddl"
-	"github.com/phxsql/phxsql/internal/mysql/sqltext"
+	"github.com/phxsql/phxsql/internal/sql/ddl"
+	"github.com/phxsql/phxsql/internal/sql/sqltext"
 )
 
 // When ALTER TABLE adds an AUTO_INCREMENT column, each server numbers the existing rows in the

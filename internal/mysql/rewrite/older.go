@@ -1,8 +1,8 @@
 package rewrite
 
 import (
-	"github.com/phxsql/phxsql/internal/mysql/ddl"
-	"github.com/phxsql/phxsql/internal/mysql/sqltext"
+	"github.com/phxsql/phxsql/internal/sql/ddl"
+	"github.com/phxsql/phxsql/internal/sql/sqltext"
 )
 
 // FromOlderVersion rewrites a statement from an older MySQL version (see sqltext.ParseVersion) so

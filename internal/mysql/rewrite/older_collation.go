@@ -1,6 +1,6 @@
 package rewrite
 
-import "github.com/phxsql/phxsql/internal/mysql/sqltext"
+import "github.com/phxsql/phxsql/internal/sql/sqltext"
 
 // NewUTF8MB4Default is the version in which the default collation of utf8mb4 changed from
 // utf8mb4_general_ci to utf8mb4_0900_ai_ci.

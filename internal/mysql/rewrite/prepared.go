@@ -3,7 +3,7 @@ package rewrite
 import (
 	"strings"
 
-	"github.com/phxsql/phxsql/internal/mysql/sqltext"
+	"github.com/phxsql/phxsql/internal/sql/sqltext"
 )
 
 // Prepared is like Session.Rewrite, but for the text of a prepared statement. The result can be

@@ -3,7 +3,7 @@ package rewrite
 import (
 	"testing"
 
-	"github.com/phxsql/phxsql/internal/mysql/sqltext"
+	"github.com/phxsql/phxsql/internal/sql/sqltext"
 )
 
 func TestPreparedStatementsAreRewrittenLikeOrdinaryStatements(t *testing.T) {

@@ -3,8 +3,8 @@ package rewrite
 import (
 	"strings"
 
-	"github.com/phxsql/phxsql/internal/mysql/ddl"
-	"github.com/phxsql/phxsql/internal/mysql/sqltext"
+	"github.com/phxsql/phxsql/internal/sql/ddl"
+	"github.com/phxsql/phxsql/internal/sql/sqltext"
 )
 
 // PrintedProgram corrects the SHOW CREATE output of a routine or scheduled event, so that the

@@ -1,8 +1,8 @@
 package rewrite
 
 import (
-	"github.com/phxsql/phxsql/internal/mysql/ddl"
-	"github.com/phxsql/phxsql/internal/mysql/sqltext"
+	"github.com/phxsql/phxsql/internal/sql/ddl"
+	"github.com/phxsql/phxsql/internal/sql/sqltext"
 )
 
 // program rewrites the definition of a stored program. The parameter head is the part of the

@@ -5,7 +5,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/phxsql/phxsql/internal/mysql/sqltext"
+	"github.com/phxsql/phxsql/internal/sql/sqltext"
 )
 
 // describeScript lists the statements of a script. Those that are uncertain begin with a question mark.

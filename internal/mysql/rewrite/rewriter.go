@@ -4,7 +4,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/phxsql/phxsql/internal/mysql/sqltext"
+	"github.com/phxsql/phxsql/internal/sql/sqltext"
 )
 
 // maxTokens limits the number of tokens that are kept for one statement, to bound memory. If a

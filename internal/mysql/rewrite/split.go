@@ -1,6 +1,6 @@
 package rewrite
 
-import "github.com/phxsql/phxsql/internal/mysql/sqltext"
+import "github.com/phxsql/phxsql/internal/sql/sqltext"
 
 // Split divides tokens into statements. The definition of a stored program counts as one statement,
 // even if its body contains semicolons.

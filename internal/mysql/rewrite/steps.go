@@ -1,6 +1,6 @@
 package rewrite
 
-import "github.com/phxsql/phxsql/internal/mysql/sqltext"
+import "github.com/phxsql/phxsql/internal/sql/sqltext"
 
 // StepKind says how the parts of a Step are executed.
 type StepKind uint8

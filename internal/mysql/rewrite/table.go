@@ -5,7 +5,7 @@ import (
 	"strings"
 
 	"github.com/phxsql/phxsql/internal/mysql/mariadb"
-	"github.com/phxsql/phxsql/internal/mysql/sqltext"
+	"github.com/phxsql/phxsql/internal/sql/sqltext"
 )
 
 var (

@@ -4,9 +4,9 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/phxsql/phxsql/internal/mysql/ddl"
 	"github.com/phxsql/phxsql/internal/mysql/rewrite"
-	"github.com/phxsql/phxsql/internal/mysql/sqltext"
+	"github.com/phxsql/phxsql/internal/sql/ddl"
+	"github.com/phxsql/phxsql/internal/sql/sqltext"
 )
 
 // CheckJoins returns the reason to reject the statements in an SQL text, or "" if they are safe. It

@@ -4,7 +4,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/phxsql/phxsql/internal/mysql/sqltext"
+	"github.com/phxsql/phxsql/internal/sql/sqltext"
 )
 
 // FuzzChecks checks that no SQL text causes a panic. The proxy's tests verify the results of this

@@ -3,8 +3,8 @@ package rowsafety
 import (
 	"slices"
 
-	"github.com/phxsql/phxsql/internal/mysql/sqltext"
 	"github.com/phxsql/phxsql/internal/mysql/table"
+	"github.com/phxsql/phxsql/internal/sql/sqltext"
 )
 
 // Summary describes what one statement does itself, without the programs that it runs. A name has

@@ -3,7 +3,7 @@ package rowsafety
 import (
 	"strings"
 
-	"github.com/phxsql/phxsql/internal/mysql/sqltext"
+	"github.com/phxsql/phxsql/internal/sql/sqltext"
 )
 
 // view describes how a change of a view reaches its tables.

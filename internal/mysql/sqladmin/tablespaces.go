@@ -5,7 +5,7 @@ import (
 	"database/sql"
 	"time"
 
-	"github.com/phxsql/phxsql/internal/mysql/sqltext"
+	"github.com/phxsql/phxsql/internal/sql/sqltext"
 )
 
 // Tablespaces finds and encrypts what InnoDB stores in plain text. Its changes are replicated.

@@ -10,8 +10,8 @@ import (
 	"strings"
 
 	"github.com/phxsql/phxsql/internal/mysql/rewrite"
-	"github.com/phxsql/phxsql/internal/mysql/sqltext"
 	"github.com/phxsql/phxsql/internal/platform/textfile"
+	"github.com/phxsql/phxsql/internal/sql/sqltext"
 )
 
 // maxSize is the size in bytes above which a file is refused.

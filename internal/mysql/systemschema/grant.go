@@ -5,8 +5,8 @@ import (
 	"strings"
 
 	"github.com/phxsql/phxsql/internal/mysql/rewrite"
-	"github.com/phxsql/phxsql/internal/mysql/sqltext"
 	"github.com/phxsql/phxsql/internal/mysql/wire"
+	"github.com/phxsql/phxsql/internal/sql/sqltext"
 )
 
 // grantable lists the global privileges that clients may grant.

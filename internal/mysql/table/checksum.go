@@ -8,7 +8,7 @@ import (
 	"fmt"
 	"strings"
 
-	"github.com/phxsql/phxsql/internal/mysql/sqltext"
+	"github.com/phxsql/phxsql/internal/sql/sqltext"
 )
 
 // Checksum identifies a version of the row checksum algorithm. Only checksums of the same version

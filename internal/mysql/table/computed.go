@@ -8,7 +8,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/phxsql/phxsql/internal/mysql/sqltext"
+	"github.com/phxsql/phxsql/internal/sql/sqltext"
 )
 
 // maxCounterexamples limits the rows that a comparison keeps of those whose values would change.

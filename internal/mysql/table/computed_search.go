@@ -4,8 +4,8 @@ import (
 	"cmp"
 	"context"
 
-	"github.com/phxsql/phxsql/internal/mysql/sqltext"
 	"github.com/phxsql/phxsql/internal/mysql/wire"
+	"github.com/phxsql/phxsql/internal/sql/sqltext"
 )
 
 // A search gives up once it has read the table minScans times, and has read maxScannedRows rows.

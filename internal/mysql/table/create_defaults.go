@@ -8,7 +8,7 @@ import (
 	"strings"
 	"unicode"
 
-	"github.com/phxsql/phxsql/internal/mysql/sqltext"
+	"github.com/phxsql/phxsql/internal/sql/sqltext"
 )
 
 // MayBeInexact reports whether the given output of SHOW CREATE TABLE might misrepresent the table.

@@ -6,7 +6,7 @@ import (
 	"fmt"
 	"strings"
 
-	"github.com/phxsql/phxsql/internal/mysql/sqltext"
+	"github.com/phxsql/phxsql/internal/sql/sqltext"
 )
 
 // The text of a JSON document does not distinguish a DECIMAL from a DOUBLE, or a DATE from a string. A Row

@@ -4,7 +4,7 @@ import (
 	"strings"
 
 	"github.com/phxsql/phxsql/internal/mysql/mariadb"
-	"github.com/phxsql/phxsql/internal/mysql/sqltext"
+	"github.com/phxsql/phxsql/internal/sql/sqltext"
 )
 
 // A Definition that was read from MariaDB is used to query both the original table on MariaDB and

@@ -4,7 +4,7 @@ import (
 	"regexp"
 	"slices"
 
-	"github.com/phxsql/phxsql/internal/mysql/sqltext"
+	"github.com/phxsql/phxsql/internal/sql/sqltext"
 )
 
 // PinnedVariable is a session variable that must keep its global value in every session that uses a

@@ -4,7 +4,7 @@ import (
 	"context"
 	"strconv"
 
-	"github.com/phxsql/phxsql/internal/mysql/sqltext"
+	"github.com/phxsql/phxsql/internal/sql/sqltext"
 )
 
 // Sample returns up to n rows. If the primary key is numeric, it returns the rows with the highest

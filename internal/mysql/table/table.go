@@ -24,7 +24,7 @@ import (
 	"context"
 	"database/sql"
 
-	"github.com/phxsql/phxsql/internal/mysql/sqltext"
+	"github.com/phxsql/phxsql/internal/sql/sqltext"
 )
 
 // Session is one connection to a server, such as an *sql.Conn. Its character set is utf8mb4.

@@ -3,7 +3,7 @@ package table
 import (
 	"slices"
 
-	"github.com/phxsql/phxsql/internal/mysql/sqltext"
+	"github.com/phxsql/phxsql/internal/sql/sqltext"
 )
 
 // zoneFunctions are the SQL functions whose results depend on the time zone.

@@ -4,7 +4,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/phxsql/phxsql/internal/mysql/sqltext"
+	"github.com/phxsql/phxsql/internal/sql/sqltext"
 )
 
 // FuzzValue checks that an arbitrary value from another server cannot inject SQL: the value is

@@ -3,8 +3,8 @@ package tabledef
 import (
 	"strings"
 
-	"github.com/phxsql/phxsql/internal/mysql/sqltext"
 	"github.com/phxsql/phxsql/internal/mysql/table"
+	"github.com/phxsql/phxsql/internal/sql/sqltext"
 )
 
 // Kind tells how the changes of a table may be combined with other changes.

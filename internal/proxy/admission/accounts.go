@@ -4,8 +4,8 @@ import (
 	"regexp"
 	"strings"
 
-	"github.com/phxsql/phxsql/internal/mysql/sqltext"
 	"github.com/phxsql/phxsql/internal/proxy/state"
+	"github.com/phxsql/phxsql/internal/sql/sqltext"
 )
 
 // schemaPattern refuses a GRANT or REVOKE on a schema name pattern, such as `app%`.*, while the

@@ -4,8 +4,8 @@
 package admission
 
 import (
-	"github.com/phxsql/phxsql/internal/mysql/sqltext"
 	"github.com/phxsql/phxsql/internal/proxy/state"
+	"github.com/phxsql/phxsql/internal/sql/sqltext"
 )
 
 // Check returns a *wire.Error if the command must be refused, or a *Replaced. Any other error means that the

@@ -6,9 +6,9 @@ import (
 	"strings"
 
 	"github.com/phxsql/phxsql/internal/mysql/credential"
-	"github.com/phxsql/phxsql/internal/mysql/sqltext"
 	"github.com/phxsql/phxsql/internal/proxy/protocol"
 	"github.com/phxsql/phxsql/internal/proxy/state"
+	"github.com/phxsql/phxsql/internal/sql/sqltext"
 )
 
 // creatorGrants refuses to create a routine if its creator would end up with different privileges

@@ -1,9 +1,9 @@
 package admission
 
 import (
-	"github.com/phxsql/phxsql/internal/mysql/ddl"
-	"github.com/phxsql/phxsql/internal/mysql/sqltext"
 	"github.com/phxsql/phxsql/internal/proxy/state"
+	"github.com/phxsql/phxsql/internal/sql/ddl"
+	"github.com/phxsql/phxsql/internal/sql/sqltext"
 )
 
 // checkPreparedSchedule refuses a prepared CREATE EVENT or ALTER EVENT that sets a schedule. MySQL

@@ -5,11 +5,11 @@ import (
 	"strings"
 
 	"github.com/phxsql/phxsql/internal/mysql/rewrite"
-	"github.com/phxsql/phxsql/internal/mysql/sqltext"
 	"github.com/phxsql/phxsql/internal/mysql/table"
 	"github.com/phxsql/phxsql/internal/mysql/wire"
 	"github.com/phxsql/phxsql/internal/proxy/state"
 	"github.com/phxsql/phxsql/internal/proxy/statement"
+	"github.com/phxsql/phxsql/internal/sql/sqltext"
 )
 
 // replaceTemporaryLike keeps CREATE TEMPORARY TABLE ... LIKE working in a cluster that encrypts its tables. MySQL copies the

@@ -6,9 +6,9 @@ import (
 	"maps"
 	"slices"
 
-	"github.com/phxsql/phxsql/internal/mysql/charset"
 	"github.com/phxsql/phxsql/internal/mysql/rewrite"
 	"github.com/phxsql/phxsql/internal/proxy/statement"
+	"github.com/phxsql/phxsql/internal/sql/charset"
 )
 
 // A CALL can assign each user variable that it names. The callproc() of Python's drivers passes all arguments in that

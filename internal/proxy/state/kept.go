@@ -5,8 +5,8 @@ import (
 	"slices"
 
 	"github.com/phxsql/phxsql/internal/mysql/rewrite"
-	"github.com/phxsql/phxsql/internal/mysql/sqltext"
 	"github.com/phxsql/phxsql/internal/proxy/statement"
+	"github.com/phxsql/phxsql/internal/sql/sqltext"
 )
 
 // Some values of a session follow from an earlier statement and the definitions of its objects. Examining each statement

@@ -4,9 +4,9 @@ import (
 	"regexp"
 	"slices"
 
-	"github.com/phxsql/phxsql/internal/mysql/sqltext"
 	"github.com/phxsql/phxsql/internal/mysql/wire"
 	"github.com/phxsql/phxsql/internal/proxy/statement"
+	"github.com/phxsql/phxsql/internal/sql/sqltext"
 )
 
 // PreparedText returns the text and the mode of the prepared statement that the command executes, if that statement

@@ -4,8 +4,8 @@ import (
 	"cmp"
 	"slices"
 
-	"github.com/phxsql/phxsql/internal/mysql/sqltext"
 	"github.com/phxsql/phxsql/internal/proxy/statement"
+	"github.com/phxsql/phxsql/internal/sql/sqltext"
 )
 
 // This file describes commands and sessions for the rules of package limit.

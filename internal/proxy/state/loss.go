@@ -4,11 +4,11 @@ import (
 	"fmt"
 	"strings"
 
-	"github.com/phxsql/phxsql/internal/mysql/fingerprint"
-	"github.com/phxsql/phxsql/internal/mysql/sqltext"
 	"github.com/phxsql/phxsql/internal/mysql/wire"
 	"github.com/phxsql/phxsql/internal/platform/display"
 	"github.com/phxsql/phxsql/internal/proxy/protocol"
+	"github.com/phxsql/phxsql/internal/sql/fingerprint"
+	"github.com/phxsql/phxsql/internal/sql/sqltext"
 )
 
 // ReplayFailure says why an open transaction was not continued on the next master. It is a metric

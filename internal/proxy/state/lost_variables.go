@@ -6,8 +6,8 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/phxsql/phxsql/internal/mysql/sqltext"
 	"github.com/phxsql/phxsql/internal/proxy/statement"
+	"github.com/phxsql/phxsql/internal/sql/sqltext"
 )
 
 // lostVariables is the set of user variables whose values were lost with a server. They are NULL on the current

@@ -8,11 +8,11 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/phxsql/phxsql/internal/mysql/charset"
-	"github.com/phxsql/phxsql/internal/mysql/sqltext"
 	"github.com/phxsql/phxsql/internal/mysql/wire"
 	"github.com/phxsql/phxsql/internal/proxy/protocol"
 	"github.com/phxsql/phxsql/internal/proxy/statement"
+	"github.com/phxsql/phxsql/internal/sql/charset"
+	"github.com/phxsql/phxsql/internal/sql/sqltext"
 )
 
 // prepared is a prepared statement. It was created by COM_STMT_PREPARE or, if it has a name, by the

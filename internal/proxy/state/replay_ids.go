@@ -4,10 +4,10 @@ import (
 	"errors"
 	"sync"
 
-	"github.com/phxsql/phxsql/internal/mysql/sqltext"
 	"github.com/phxsql/phxsql/internal/mysql/wire"
 	"github.com/phxsql/phxsql/internal/proxy/protocol"
 	"github.com/phxsql/phxsql/internal/proxy/statement"
+	"github.com/phxsql/phxsql/internal/sql/sqltext"
 )
 
 // An INSERT gets its AUTO_INCREMENT value again through the variable insert_id. The statement must certainly generate

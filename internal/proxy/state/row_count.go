@@ -6,9 +6,9 @@ import (
 	"slices"
 
 	"github.com/phxsql/phxsql/internal/mysql/rewrite"
-	"github.com/phxsql/phxsql/internal/mysql/sqltext"
 	"github.com/phxsql/phxsql/internal/mysql/wire"
 	"github.com/phxsql/phxsql/internal/proxy/statement"
+	"github.com/phxsql/phxsql/internal/sql/sqltext"
 )
 
 // No statement sets ROW_COUNT() to a positive value without a write, except that SELECT ... INTO sets it to 1. A

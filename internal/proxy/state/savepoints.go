@@ -3,8 +3,8 @@ package state
 import (
 	"slices"
 
-	"github.com/phxsql/phxsql/internal/mysql/sqltext"
 	"github.com/phxsql/phxsql/internal/proxy/statement"
+	"github.com/phxsql/phxsql/internal/sql/sqltext"
 )
 
 // savepoints tracks the savepoints of a transaction, so that a migration can set them again.

@@ -3,8 +3,8 @@ package statement
 import (
 	"slices"
 
-	"github.com/phxsql/phxsql/internal/mysql/ddl"
-	"github.com/phxsql/phxsql/internal/mysql/sqltext"
+	"github.com/phxsql/phxsql/internal/sql/ddl"
+	"github.com/phxsql/phxsql/internal/sql/sqltext"
 )
 
 // Access describes how a statement or a stored program uses tables. A replay needs it, because the response to a

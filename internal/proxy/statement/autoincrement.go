@@ -1,6 +1,6 @@
 package statement
 
-import "github.com/phxsql/phxsql/internal/mysql/sqltext"
+import "github.com/phxsql/phxsql/internal/sql/sqltext"
 
 // AutoIncrement describes a table's AUTO_INCREMENT column.
 type AutoIncrement struct {

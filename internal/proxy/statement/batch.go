@@ -1,6 +1,6 @@
 package statement
 
-import "github.com/phxsql/phxsql/internal/mysql/sqltext"
+import "github.com/phxsql/phxsql/internal/sql/sqltext"
 
 // Part is a statement of a batch, which is a text with several statements.
 type Part struct {

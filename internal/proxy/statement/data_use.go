@@ -1,6 +1,6 @@
 package statement
 
-import "github.com/phxsql/phxsql/internal/mysql/sqltext"
+import "github.com/phxsql/phxsql/internal/sql/sqltext"
 
 // DataUse says which version of the replicated data a statement depends on.
 type DataUse uint8

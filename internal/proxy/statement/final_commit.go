@@ -3,7 +3,7 @@ package statement
 import (
 	"slices"
 
-	"github.com/phxsql/phxsql/internal/mysql/sqltext"
+	"github.com/phxsql/phxsql/internal/sql/sqltext"
 )
 
 // FinalCommit is the last statement of a procedure that commits nowhere else, and returns neither rows nor parameters.

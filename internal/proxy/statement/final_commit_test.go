@@ -3,7 +3,7 @@ package statement
 import (
 	"testing"
 
-	"github.com/phxsql/phxsql/internal/mysql/sqltext"
+	"github.com/phxsql/phxsql/internal/sql/sqltext"
 )
 
 func TestCommitProvesCompletionOnlyAtEndOfProcedure(t *testing.T) {

@@ -4,7 +4,7 @@ import (
 	"strings"
 
 	"github.com/phxsql/phxsql/internal/mysql/rewrite"
-	"github.com/phxsql/phxsql/internal/mysql/sqltext"
+	"github.com/phxsql/phxsql/internal/sql/sqltext"
 )
 
 // Global is a statement that changes global variables: SET GLOBAL, SET PERSIST or RESET PERSIST.

@@ -5,7 +5,7 @@ import (
 	"testing"
 
 	"github.com/phxsql/phxsql/internal/mysql/rewrite"
-	"github.com/phxsql/phxsql/internal/mysql/sqltext"
+	"github.com/phxsql/phxsql/internal/sql/sqltext"
 )
 
 func TestChangesOfGlobalVariablesAreParsed(t *testing.T) {

@@ -3,8 +3,8 @@ package statement
 import (
 	"slices"
 
-	"github.com/phxsql/phxsql/internal/mysql/charset"
-	"github.com/phxsql/phxsql/internal/mysql/sqltext"
+	"github.com/phxsql/phxsql/internal/sql/charset"
+	"github.com/phxsql/phxsql/internal/sql/sqltext"
 )
 
 // PlainInsert describes an INSERT that either inserts all of its rows or fails.

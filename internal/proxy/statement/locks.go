@@ -1,6 +1,6 @@
 package statement
 
-import "github.com/phxsql/phxsql/internal/mysql/sqltext"
+import "github.com/phxsql/phxsql/internal/sql/sqltext"
 
 // LockAction is what a statement may do with the named locks of GET_LOCK.
 type LockAction uint8

@@ -5,8 +5,8 @@ import (
 	"slices"
 	"strconv"
 
-	"github.com/phxsql/phxsql/internal/mysql/sqltext"
 	"github.com/phxsql/phxsql/internal/mysql/wire"
+	"github.com/phxsql/phxsql/internal/sql/sqltext"
 )
 
 // WithParameterTypes returns the tokens of a statement with a literal of the same type in place of each parameter

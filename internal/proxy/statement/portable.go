@@ -4,8 +4,8 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/phxsql/phxsql/internal/mysql/sqltext"
 	"github.com/phxsql/phxsql/internal/proxy/placement"
+	"github.com/phxsql/phxsql/internal/sql/sqltext"
 )
 
 // Read describes a portable query: one that changes nothing, and whose result depends only on

@@ -4,7 +4,7 @@ import (
 	"slices"
 	"testing"
 
-	"github.com/phxsql/phxsql/internal/mysql/sqltext"
+	"github.com/phxsql/phxsql/internal/sql/sqltext"
 )
 
 func TestQueriesThatCanRunOnFollowersAreRecognized(t *testing.T) {

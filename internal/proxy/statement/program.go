@@ -3,8 +3,8 @@ package statement
 import (
 	"slices"
 
-	"github.com/phxsql/phxsql/internal/mysql/ddl"
-	"github.com/phxsql/phxsql/internal/mysql/sqltext"
+	"github.com/phxsql/phxsql/internal/sql/ddl"
+	"github.com/phxsql/phxsql/internal/sql/sqltext"
 )
 
 // Program is stored code that runs when a statement refers to its name: a routine, a view, or a

@@ -4,7 +4,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/phxsql/phxsql/internal/mysql/sqltext"
+	"github.com/phxsql/phxsql/internal/sql/sqltext"
 )
 
 // This file decides what another connection may do with a client's statement, for the rehearsal of an upgrade.

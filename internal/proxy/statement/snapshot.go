@@ -4,7 +4,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/phxsql/phxsql/internal/mysql/sqltext"
+	"github.com/phxsql/phxsql/internal/sql/sqltext"
 )
 
 // SnapshotReads says what a text may read from the snapshot of a REPEATABLE READ transaction.

@@ -3,7 +3,7 @@ package statement
 import (
 	"strings"
 
-	"github.com/phxsql/phxsql/internal/mysql/sqltext"
+	"github.com/phxsql/phxsql/internal/sql/sqltext"
 )
 
 // Shape is a hash of what a fingerprint omits although it decides whether a statement is valid: the types of the

@@ -3,7 +3,7 @@ package statement
 import (
 	"slices"
 
-	"github.com/phxsql/phxsql/internal/mysql/sqltext"
+	"github.com/phxsql/phxsql/internal/sql/sqltext"
 )
 
 // TransactionUse says how a statement depends on the open transaction. It decides what the statement gets if that

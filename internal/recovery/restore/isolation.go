@@ -8,9 +8,9 @@ import (
 	"strings"
 
 	"github.com/phxsql/phxsql/internal/mysql/catalog"
-	"github.com/phxsql/phxsql/internal/mysql/charset"
-	"github.com/phxsql/phxsql/internal/mysql/sqltext"
 	"github.com/phxsql/phxsql/internal/mysql/table"
+	"github.com/phxsql/phxsql/internal/sql/charset"
+	"github.com/phxsql/phxsql/internal/sql/sqltext"
 )
 
 // isolate omits the foreign keys, views and stored programs that would connect a copy of a database

@@ -8,9 +8,9 @@ import (
 	"time"
 
 	"github.com/phxsql/phxsql/internal/mysql/catalog"
-	"github.com/phxsql/phxsql/internal/mysql/sqltext"
 	"github.com/phxsql/phxsql/internal/mysql/table"
 	"github.com/phxsql/phxsql/internal/platform/hint"
+	"github.com/phxsql/phxsql/internal/sql/sqltext"
 )
 
 // The rows are inserted in batches, one transaction each. A batch ends when it reaches either of

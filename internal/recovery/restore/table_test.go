@@ -19,8 +19,8 @@ import (
 	"github.com/phxsql/phxsql/internal/harness/tablegen"
 	"github.com/phxsql/phxsql/internal/harness/testenv"
 	"github.com/phxsql/phxsql/internal/mysql/mysqld"
-	"github.com/phxsql/phxsql/internal/mysql/sqltext"
 	"github.com/phxsql/phxsql/internal/mysql/table"
+	"github.com/phxsql/phxsql/internal/sql/sqltext"
 )
 
 // realServer starts a mysqld that acts as both the restored server and the cluster.

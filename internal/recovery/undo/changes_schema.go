@@ -7,8 +7,8 @@ import (
 
 	"github.com/phxsql/phxsql/internal/mysql/catalog"
 	"github.com/phxsql/phxsql/internal/mysql/rowevent"
-	"github.com/phxsql/phxsql/internal/mysql/sqltext"
 	"github.com/phxsql/phxsql/internal/mysql/table"
+	"github.com/phxsql/phxsql/internal/sql/sqltext"
 )
 
 // maxComparisons limits the cache of a search's string comparisons. A full cache is emptied.

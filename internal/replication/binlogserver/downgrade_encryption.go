@@ -3,9 +3,9 @@ package binlogserver
 import (
 	"strings"
 
-	"github.com/phxsql/phxsql/internal/mysql/ddl"
 	"github.com/phxsql/phxsql/internal/mysql/queryevent"
-	"github.com/phxsql/phxsql/internal/mysql/sqltext"
+	"github.com/phxsql/phxsql/internal/sql/ddl"
+	"github.com/phxsql/phxsql/internal/sql/sqltext"
 )
 
 // unsupportedEncryption finds the option ENCRYPTION='Y' in a statement, if the former source would stop at it or at the

@@ -3,8 +3,8 @@ package binlogserver
 import (
 	"slices"
 
-	"github.com/phxsql/phxsql/internal/mysql/sqltext"
 	"github.com/phxsql/phxsql/internal/mysql/wire"
+	"github.com/phxsql/phxsql/internal/sql/sqltext"
 )
 
 // errIndirect refuses a text with which mysqld would later report a position in its own binary log.

@@ -4,8 +4,8 @@ import (
 	"context"
 	"slices"
 
-	"github.com/phxsql/phxsql/internal/mysql/sqltext"
 	"github.com/phxsql/phxsql/internal/mysql/wire"
+	"github.com/phxsql/phxsql/internal/sql/sqltext"
 )
 
 // StandbyEvent is what a standby cluster tells its primary; see package standbys.

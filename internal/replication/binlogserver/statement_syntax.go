@@ -7,7 +7,7 @@ import (
 
 	"github.com/phxsql/phxsql/internal/mysql/queryevent"
 	"github.com/phxsql/phxsql/internal/mysql/rewrite"
-	"github.com/phxsql/phxsql/internal/mysql/sqltext"
+	"github.com/phxsql/phxsql/internal/sql/sqltext"
 )
 
 // withoutGrantor removes the clause "AS account WITH ROLE ..." from a logged GRANT, if the clause

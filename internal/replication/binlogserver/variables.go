@@ -7,8 +7,8 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/phxsql/phxsql/internal/mysql/sqltext"
 	"github.com/phxsql/phxsql/internal/mysql/wire"
+	"github.com/phxsql/phxsql/internal/sql/sqltext"
 )
 
 // clusterVariables are the system variables for which clients get the cluster's value instead of

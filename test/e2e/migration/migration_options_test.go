@@ -8,8 +8,8 @@ import (
 	"strings"
 
 	"github.com/phxsql/phxsql/internal/migration/importer"
-	"github.com/phxsql/phxsql/internal/mysql/sqltext"
 	"github.com/phxsql/phxsql/internal/mysql/table"
+	"github.com/phxsql/phxsql/internal/sql/sqltext"
 )
 
 // This file varies the source server's option file. If the import refuses an option, the test

@@ -9,9 +9,9 @@ import (
 	"time"
 
 	"github.com/phxsql/phxsql/internal/admin/api"
-	"github.com/phxsql/phxsql/internal/mysql/fingerprint"
-	"github.com/phxsql/phxsql/internal/mysql/sqltext"
 	"github.com/phxsql/phxsql/internal/platform/rowdata"
+	"github.com/phxsql/phxsql/internal/sql/fingerprint"
+	"github.com/phxsql/phxsql/internal/sql/sqltext"
 )
 
 // maxGroups limits the groups of one search. The statements of further groups are counted as missing.

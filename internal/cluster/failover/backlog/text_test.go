@@ -7,7 +7,7 @@ import (
 	"unicode/utf8"
 
 	"github.com/phxsql/phxsql/internal/admin/api"
-	"github.com/phxsql/phxsql/internal/mysql/sqltext"
+	"github.com/phxsql/phxsql/internal/sql/sqltext"
 )
 
 func TestStatementsAreDescribedWithoutLiterals(t *testing.T) {

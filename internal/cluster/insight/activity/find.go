@@ -10,7 +10,7 @@ import (
 
 	"github.com/phxsql/phxsql/internal/admin/api"
 	"github.com/phxsql/phxsql/internal/cluster/peers"
-	"github.com/phxsql/phxsql/internal/mysql/fingerprint"
+	"github.com/phxsql/phxsql/internal/sql/fingerprint"
 )
 
 var digestPrefix = regexp.MustCompile(`^[0-9a-f]{4,64}$`)

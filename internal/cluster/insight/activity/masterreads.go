@@ -8,8 +8,8 @@ import (
 
 	"github.com/phxsql/phxsql/internal/admin/api"
 	"github.com/phxsql/phxsql/internal/cluster/peers"
-	"github.com/phxsql/phxsql/internal/mysql/fingerprint"
 	"github.com/phxsql/phxsql/internal/proxy/placement"
+	"github.com/phxsql/phxsql/internal/sql/fingerprint"
 	"github.com/phxsql/phxsql/paxos"
 )
 

@@ -11,7 +11,7 @@ import (
 	"unicode/utf8"
 
 	"github.com/phxsql/phxsql/internal/mysql/catalog"
-	"github.com/phxsql/phxsql/internal/mysql/sqltext"
+	"github.com/phxsql/phxsql/internal/sql/sqltext"
 )
 
 // Accounts and privileges are compared through the grant tables. For each table, a rule selects the

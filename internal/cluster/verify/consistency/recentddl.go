@@ -4,8 +4,8 @@ import (
 	"slices"
 	"time"
 
-	"github.com/phxsql/phxsql/internal/mysql/ddl"
 	"github.com/phxsql/phxsql/internal/mysql/queryevent"
+	"github.com/phxsql/phxsql/internal/sql/ddl"
 )
 
 // recentDDL tracks the DDL that was logged during a comparison round. The round reads from an

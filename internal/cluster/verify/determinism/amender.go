@@ -14,7 +14,6 @@ import (
 
 	"github.com/phxsql/phxsql/internal/mysql/applier"
 	"github.com/phxsql/phxsql/internal/mysql/binlog"
-	"github.com/phxsql/phxsql/internal/mysql/ddl"
 	"github.com/phxsql/phxsql/internal/mysql/gtid"
 	"github.com/phxsql/phxsql/internal/mysql/queryevent"
 	"github.com/phxsql/phxsql/internal/mysql/rewrite"
@@ -23,6 +22,7 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/table"
 	"github.com/phxsql/phxsql/internal/proxy/admission"
 	"github.com/phxsql/phxsql/internal/replication/relay/tail"
+	"github.com/phxsql/phxsql/internal/sql/ddl"
 )
 
 const (

@@ -6,8 +6,8 @@ import (
 	"strings"
 
 	"github.com/phxsql/phxsql/internal/mysql/rowsafety"
-	"github.com/phxsql/phxsql/internal/mysql/sqltext"
 	"github.com/phxsql/phxsql/internal/proxy"
+	"github.com/phxsql/phxsql/internal/sql/sqltext"
 )
 
 // Both PREPARE and EXECUTE open the tables of a prepared statement. If one of those tables depends

@@ -10,9 +10,9 @@ import (
 	"time"
 
 	"github.com/phxsql/phxsql/internal/mysql/rowsafety"
-	"github.com/phxsql/phxsql/internal/mysql/sqltext"
 	"github.com/phxsql/phxsql/internal/mysql/table"
 	"github.com/phxsql/phxsql/internal/proxy/programs"
+	"github.com/phxsql/phxsql/internal/sql/sqltext"
 )
 
 const (

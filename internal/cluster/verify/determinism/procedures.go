@@ -6,8 +6,8 @@ import (
 	"strings"
 
 	"github.com/phxsql/phxsql/internal/mysql/sqladmin"
-	"github.com/phxsql/phxsql/internal/mysql/sqltext"
 	"github.com/phxsql/phxsql/internal/proxy"
+	"github.com/phxsql/phxsql/internal/sql/sqltext"
 )
 
 // procedure is a stored procedure that may execute DDL: itself, as dynamic SQL, or through a CALL.

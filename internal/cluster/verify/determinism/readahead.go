@@ -5,10 +5,10 @@ import (
 	"slices"
 	"time"
 
-	"github.com/phxsql/phxsql/internal/mysql/ddl"
 	"github.com/phxsql/phxsql/internal/mysql/sqladmin"
-	"github.com/phxsql/phxsql/internal/mysql/sqltext"
 	"github.com/phxsql/phxsql/internal/proxy"
+	"github.com/phxsql/phxsql/internal/sql/ddl"
+	"github.com/phxsql/phxsql/internal/sql/sqltext"
 )
 
 // This file reads a session's variables before its command is sent, so that the tail need not query

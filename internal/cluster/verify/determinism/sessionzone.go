@@ -6,8 +6,8 @@ import (
 	"time"
 
 	"github.com/phxsql/phxsql/internal/mysql/queryevent"
-	"github.com/phxsql/phxsql/internal/mysql/sqltext"
 	"github.com/phxsql/phxsql/internal/proxy"
+	"github.com/phxsql/phxsql/internal/sql/sqltext"
 )
 
 // This file determines a session's time zone at its commit without a query. A session begins with

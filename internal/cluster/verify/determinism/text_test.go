@@ -7,8 +7,8 @@ import (
 	"testing"
 
 	"github.com/phxsql/phxsql/internal/mysql/rewrite"
-	"github.com/phxsql/phxsql/internal/mysql/sqltext"
 	"github.com/phxsql/phxsql/internal/proxy"
+	"github.com/phxsql/phxsql/internal/sql/sqltext"
 )
 
 func TestVariablesAreReadAheadOnlyIfTheCommandKeepsThem(t *testing.T) {

@@ -3,8 +3,8 @@ package determinism
 import (
 	"testing"
 
-	"github.com/phxsql/phxsql/internal/mysql/ddl"
-	"github.com/phxsql/phxsql/internal/mysql/sqltext"
+	"github.com/phxsql/phxsql/internal/sql/ddl"
+	"github.com/phxsql/phxsql/internal/sql/sqltext"
 )
 
 func TestStatementsThatMayAddTraitsAreDetected(t *testing.T) {

@@ -8,11 +8,11 @@ import (
 	"slices"
 	"sync"
 
-	"github.com/phxsql/phxsql/internal/mysql/sqltext"
 	"github.com/phxsql/phxsql/internal/mysql/table"
 	"github.com/phxsql/phxsql/internal/mysql/wire"
 	"github.com/phxsql/phxsql/internal/proxy"
 	"github.com/phxsql/phxsql/internal/proxy/programs"
+	"github.com/phxsql/phxsql/internal/sql/sqltext"
 )
 
 // Any replica can become the master, and must then hold all XA transactions that are prepared but

@@ -7,9 +7,9 @@ import (
 	"unicode/utf8"
 
 	"github.com/phxsql/phxsql/internal/mysql/client"
-	"github.com/phxsql/phxsql/internal/mysql/sqltext"
 	"github.com/phxsql/phxsql/internal/mysql/wire"
 	"github.com/phxsql/phxsql/internal/platform/display"
+	"github.com/phxsql/phxsql/internal/sql/sqltext"
 )
 
 // showValues formats the beginning of a row for a report.

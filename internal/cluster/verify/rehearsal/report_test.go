@@ -7,8 +7,8 @@ import (
 	"testing"
 
 	"github.com/phxsql/phxsql/internal/admin/api"
-	"github.com/phxsql/phxsql/internal/mysql/sqltext"
 	"github.com/phxsql/phxsql/internal/proxy"
+	"github.com/phxsql/phxsql/internal/sql/sqltext"
 )
 
 func TestReportAccountsForEveryExecution(t *testing.T) {

@@ -4,9 +4,9 @@ import (
 	"context"
 
 	"github.com/phxsql/phxsql/internal/mysql/binlog"
-	"github.com/phxsql/phxsql/internal/mysql/ddl"
 	"github.com/phxsql/phxsql/internal/mysql/queryevent"
 	"github.com/phxsql/phxsql/internal/platform/telemetry"
+	"github.com/phxsql/phxsql/internal/sql/ddl"
 )
 
 // analyze does the part of an ANALYZE TABLE that a read-only server skips. The statement is still sent afterward, so

@@ -3,7 +3,7 @@ package ddl
 import (
 	"strings"
 
-	"github.com/phxsql/phxsql/internal/mysql/sqltext"
+	"github.com/phxsql/phxsql/internal/sql/sqltext"
 )
 
 // Op is the operation of a clause of ALTER TABLE.

@@ -4,8 +4,8 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/phxsql/phxsql/internal/mysql/fingerprint"
-	"github.com/phxsql/phxsql/internal/mysql/sqltext"
+	"github.com/phxsql/phxsql/internal/sql/fingerprint"
+	"github.com/phxsql/phxsql/internal/sql/sqltext"
 )
 
 func fingerprints(text string, mode sqltext.Mode) (all []string) {

@@ -3,7 +3,7 @@ package ddl
 import (
 	"slices"
 
-	"github.com/phxsql/phxsql/internal/mysql/sqltext"
+	"github.com/phxsql/phxsql/internal/sql/sqltext"
 )
 
 // Verb is the first keyword of a statement, in lowercase.

@@ -1,6 +1,6 @@
 package fingerprint
 
-import "github.com/phxsql/phxsql/internal/mysql/sqltext"
+import "github.com/phxsql/phxsql/internal/sql/sqltext"
 
 // ExactOf computes an exact fingerprint without the general one.
 func ExactOf(text string) string {

@@ -14,8 +14,8 @@ import (
 
 	"github.com/phxsql/phxsql/internal/harness/mysqltest"
 	"github.com/phxsql/phxsql/internal/harness/testenv"
-	"github.com/phxsql/phxsql/internal/mysql/fingerprint"
-	"github.com/phxsql/phxsql/internal/mysql/sqltext"
+	"github.com/phxsql/phxsql/internal/sql/fingerprint"
+	"github.com/phxsql/phxsql/internal/sql/sqltext"
 )
 
 var corpus = flag.String("corpus", "", "also compare the statements of the files that match this pattern, such as MySQL's mysql-test/t/*.test")

@@ -4,7 +4,7 @@ import (
 	"bytes"
 	"strings"
 
-	"github.com/phxsql/phxsql/internal/mysql/sqltext"
+	"github.com/phxsql/phxsql/internal/sql/sqltext"
 )
 
 // generalizer builds a general fingerprint. It differs from the exact one in these ways:
