@@ -23,6 +23,15 @@ func (n *claimingNodes) continues(conn *sql.Conn) bool {
 }
 
 func TestWriteIsReplayedOnlyWithTheSameInputs(t *testing.T) {
+	s := realMysqld(t)
+	if _, err := s.DB.Exec(`CREATE DATABASE tenant; CREATE TABLE tenant.k LIKE t.k; CREATE TABLE tenant.r (n INT); GRANT ALL ON tenant.* TO sha2@localhost;
+		CREATE FUNCTION tenant.own() RETURNS INT READS SQL DATA RETURN (SELECT MIN(id) FROM k)`); err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() {
+		s.exec(t, "DROP DATABASE tenant")
+		s.exec(t, "REVOKE ALL ON tenant.* FROM sha2@localhost")
+	})
 	n := startClaimingNodes(t)
 	n.exec(t, "INSERT INTO t.r (id, u, n) VALUES (1, 1, 0)")
 	const repeatable, committed = "REPEATABLE READ", "READ COMMITTED"
@@ -42,6 +51,12 @@ func TestWriteIsReplayedOnlyWithTheSameInputs(t *testing.T) {
 		{repeatable, "CALL raise((SELECT MIN(id) FROM k))", "r", true},
 		{repeatable, "SAVEPOINT s; SET @n = (SELECT n FROM r FOR UPDATE)", "r", true},
 		{repeatable, "SAVEPOINT s; SET @n = (SELECT n FROM r FOR UPDATE); ROLLBACK TO s", "r", false},
+		{repeatable, "DELETE FROM tenant.r LIMIT 1", "r", true},
+		{repeatable, "USE tenant; DELETE FROM r LIMIT 1; USE t", "r", true},
+		{repeatable, "USE tenant; DELETE FROM t.r LIMIT 1; USE t", "r", false},
+		{repeatable, "USE tenant; DO 1; USE t; DELETE FROM r LIMIT 1", "r", false},
+		{repeatable, "UPDATE r SET n = tenant.own()", "k", true},
+		{repeatable, "UPDATE tenant.r SET n = t.lowest()", "k", false},
 		{committed, "INSERT IGNORE INTO r (id) VALUES (2), (3)", "r", true},
 		{committed, "INSERT IGNORE INTO r (id) VALUES (2), (2)", "k", false},
 		{committed, "UPDATE IGNORE r SET n = 1", "k", false},

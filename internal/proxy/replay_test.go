@@ -43,10 +43,10 @@ func (n *claimingNodes) LockWaiters(ctx context.Context) ([]uint64, error) {
 	return sqladmin.SessionsOf(n.DB).LockWaiters(ctx)
 }
 
-func (n *claimingNodes) Unchanged(names []statement.Name, after uint64) bool {
-	return !slices.ContainsFunc(names, func(name statement.Name) bool {
-		at, changed := n.changed.Load(name)
-		return changed && at.(uint64) > after
+func (n *claimingNodes) ObjectsUnchanged(objects []statement.Object, after uint64) bool {
+	return !slices.ContainsFunc(objects, func(o statement.Object) bool {
+		at, changed := n.changed.Load(o.Name)
+		return changed && at.(uint64) > after && (o.Schema == statement.AnySchema || o.Schema == statement.NameOf("t"))
 	})
 }
 

@@ -3,9 +3,9 @@
 // the transaction's snapshot, an up-to-date follower returns the same rows as that snapshot. A replay uses
 // it for the tables that a write has read without locks, and for those that later reads must not see.
 //
-// Tables are identified by hashes of their names, and only Index.Since tells schemas apart. A
-// transaction whose tables are unknown, such as XA COMMIT, counts as a change of all tables. The
-// package also records which objects the most recent DDL statements have changed.
+// Tables are identified by hashes of their schemas and names; see statement.Object. A transaction
+// whose tables are unknown, such as XA COMMIT, counts as a change of all tables. The package also
+// records which objects the most recent DDL statements have changed.
 package changes
 
 import (
@@ -22,9 +22,9 @@ import (
 )
 
 const (
-	// maxTables limits the number of tables in the index. When the limit is exceeded, the index
+	// maxTables limits the entries of Index.tables. When the limit is exceeded, the index
 	// forgets the individual tables, and treats all tables as changed at that log position.
-	maxTables = 100_000
+	maxTables = 200_000
 	// loadTimeout limits one call of the Cascades function.
 	loadTimeout = time.Minute
 	// Between two such calls, Run pauses for pauseFactor times the duration of the last, from minPause to maxPause.
@@ -49,14 +49,16 @@ type Index struct {
 	// definitions holds the newest statements. The index is the generation before the statement, modulo the length.
 	definitions [maxDefinitions]definition
 
-	tables    map[statement.Name]uint64 // the position of each table's last change
-	qualified map[table]uint64          // the same for each schema
-	defined   map[statement.Name]uint64 // the position of the last DDL in each schema
-	all       uint64                    // the position of the last change that may affect any table
-	listedAt  uint64                    // the generation for which parents is valid
+	// tables holds the position of each table's last change. The entry in statement.AnySchema has
+	// the newest position of all tables with its name.
+	tables   map[statement.Object]uint64
+	defined  map[statement.Name]uint64 // the position of the last DDL in each schema
+	all      uint64                    // the position of the last change that may affect any table
+	listedAt uint64                    // the generation for which parents is valid
 	// parents maps each table that foreign key actions can change to the tables that cause them.
-	parents  map[statement.Name][]statement.Name
-	children map[table][]table // the reverse of parents
+	// Like tables, it also has entries in statement.AnySchema.
+	parents  map[statement.Object][]statement.Object
+	children map[statement.Object][]statement.Object // the reverse of parents
 }
 
 // New returns an empty index. The index knows nothing about earlier transactions, so the first call
@@ -64,7 +66,7 @@ type Index struct {
 func New(cascades Cascades) *Index {
 	return &Index{
 		cascades: cascades, redefined: notify.NewWakeup(), missed: notify.NewWakeup(),
-		tables: map[statement.Name]uint64{}, qualified: map[table]uint64{}, defined: map[statement.Name]uint64{},
+		tables: map[statement.Object]uint64{}, defined: map[statement.Name]uint64{},
 	}
 }
 
@@ -78,8 +80,7 @@ func (x *Index) Record(position uint64, events []byte, isStatement bool) {
 	attributed := false
 	for event := range binlog.LeadingEvents(events) {
 		if m, ok := rowevent.ReadMapHead(event); ok {
-			t := tableOf(string(m.Schema), string(m.Name))
-			x.tables[t.name], x.qualified[t] = position, position
+			x.change(statement.ObjectOf(string(m.Schema), string(m.Name)), position)
 			attributed = true
 		}
 	}
@@ -89,30 +90,52 @@ func (x *Index) Record(position uint64, events []byte, isStatement bool) {
 		x.generation.Add(1)
 		x.redefined.Send()
 		for _, name := range d.names {
-			x.tables[name] = position
+			x.tables[inAnySchema(name)] = position
 		}
 		for _, t := range d.objects {
-			x.qualified[t], x.defined[t.schema] = position, position
+			x.change(t, position)
+			x.defined[t.Schema] = position
 		}
 		if d.logins {
 			x.defined[accountSchema] = position
 		}
 		attributed = !d.unknown
 	}
-	if !attributed || len(x.qualified) > maxTables { // XA COMMIT and compressed transactions have no table maps
+	if !attributed || len(x.tables) > maxTables { // XA COMMIT and compressed transactions have no table maps
 		x.all = position
 		clear(x.tables)
-		clear(x.qualified)
 		clear(x.defined)
 	}
+}
+
+func (x *Index) change(t statement.Object, position uint64) {
+	x.tables[t], x.tables[inAnySchema(t.Name)] = position, position
+}
+
+func inAnySchema(name statement.Name) statement.Object {
+	return statement.Object{Schema: statement.AnySchema, Name: name}
 }
 
 // Generation returns a number that increases with each statement that may change definitions or
 // privileges.
 func (x *Index) Generation() uint64 { return x.generation.Load() }
 
-// Unchanged reports whether all of the named tables are unchanged since the log position after.
+// Unchanged is like ObjectsUnchanged, for the objects with the given names in all schemas.
 func (x *Index) Unchanged(names []statement.Name, after uint64) bool {
+	objects := make([]statement.Object, len(names))
+	for i, name := range names {
+		objects[i] = inAnySchema(name)
+	}
+	return x.unchanged(objects, after)
+}
+
+// ObjectsUnchanged reports whether all of the objects are unchanged since the log position after.
+func (x *Index) ObjectsUnchanged(objects []statement.Object, after uint64) bool {
+	return x.unchanged(slices.Clone(objects), after)
+}
+
+// unchanged overwrites the slice.
+func (x *Index) unchanged(objects []statement.Object, after uint64) bool {
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	// The foreign keys must be known as of that position. A later foreign key is DDL, which changes its child table.
@@ -120,22 +143,21 @@ func (x *Index) Unchanged(names []statement.Name, after uint64) bool {
 		x.missed.Send()
 		return false
 	}
-	return x.all <= after && !x.changedSince(names, after)
+	return x.all <= after && !x.changedSince(objects, after)
 }
 
 // changedSince reports whether any of the tables has changed after a log position, directly or
-// through a chain of foreign key actions. The caller holds x.mu.
-func (x *Index) changedSince(names []statement.Name, after uint64) bool {
-	pending := slices.Clone(names)
-	visited := map[statement.Name]bool{}
+// through a chain of foreign key actions. It overwrites the slice. The caller holds x.mu.
+func (x *Index) changedSince(pending []statement.Object, after uint64) bool {
+	visited := map[statement.Object]bool{}
 	for len(pending) > 0 {
-		name := pending[len(pending)-1]
+		t := pending[len(pending)-1]
 		pending = pending[:len(pending)-1]
-		if x.tables[name] > after {
+		if x.tables[t] > after {
 			return true
 		}
-		if parents := x.parents[name]; len(parents) > 0 && !visited[name] {
-			visited[name] = true
+		if parents := x.parents[t]; len(parents) > 0 && !visited[t] {
+			visited[t] = true
 			pending = append(pending, parents...)
 		}
 	}
@@ -171,11 +193,12 @@ func (x *Index) listParents(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	parents, children := map[statement.Name][]statement.Name{}, map[table][]table{}
+	parents, children := map[statement.Object][]statement.Object{}, map[statement.Object][]statement.Object{}
 	for parentName, childNames := range cascades {
 		for _, parent := range possibleTables(parentName) {
 			for _, child := range possibleTables(childNames...) {
-				parents[child.name] = append(parents[child.name], parent.name)
+				parents[child] = append(parents[child], parent)
+				parents[inAnySchema(child.Name)] = append(parents[inAnySchema(child.Name)], parent)
 				children[parent] = append(children[parent], child)
 			}
 		}
@@ -189,11 +212,11 @@ func (x *Index) listParents(ctx context.Context) error {
 
 // possibleTables returns each table that texts of the form schema.table can stand for. There can
 // be several for one text, because both names can contain dots.
-func possibleTables(texts ...string) (tables []table) {
+func possibleTables(texts ...string) (tables []statement.Object) {
 	for _, text := range texts {
 		for i := range len(text) {
 			if text[i] == '.' {
-				tables = append(tables, tableOf(text[:i], text[i+1:]))
+				tables = append(tables, statement.ObjectOf(text[:i], text[i+1:]))
 			}
 		}
 	}

@@ -46,6 +46,27 @@ func TestChangeOfParentAffectsItsDescendants(t *testing.T) {
 	})
 }
 
+func TestTablesOfOtherSchemasDoNotCount(t *testing.T) {
+	x := New(func(context.Context) (map[string][]string, error) {
+		return map[string][]string{"s.orders": {"other.item"}, "other.orders": {"s.item"}}, nil
+	})
+	x.Record(1, nil, true)
+	if err := x.listParents(t.Context()); err != nil {
+		t.Fatal(err)
+	}
+	x.Record(2, tableMap("orders"), false)
+	x.Record(3, logged("DROP PROCEDURE s.p"), true)
+	for table, want := range map[statement.Table]bool{
+		{Schema: "s", Name: "orders"}: false, {Schema: "S", Name: "Orders"}: false, {Name: "orders"}: false, {Schema: "other", Name: "orders"}: true,
+		{Schema: "other", Name: "item"}: false, {Name: "item"}: false, {Schema: "s", Name: "item"}: true,
+		{Schema: "s", Name: "p"}: false, {Schema: "other", Name: "p"}: true,
+	} {
+		if got := x.ObjectsUnchanged([]statement.Object{statement.ObjectOf(table.Schema, table.Name)}, 1); got != want {
+			t.Errorf("%v: unchanged = %t", table, got)
+		}
+	}
+}
+
 // logged returns the events of a statement.
 func logged(text string) []byte {
 	return queryevent.Append(binlog.AppendEvent(nil, binlog.Header{Type: binlog.GTID}, make([]byte, 42), 0), text, 1, time.Now(), 0)

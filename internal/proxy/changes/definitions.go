@@ -16,10 +16,10 @@ const maxDefinitions = 256
 // definition describes a transaction that is logged as a statement, such as DDL.
 type definition struct {
 	position uint64
-	names    []statement.Name // the tables, views and schemas that it changes
-	objects  []table          // the same with their schemas; a schema itself has no name
-	renames  bool             // it gives the rows of one table to another name
-	unknown  bool             // it may change any object
+	names    []statement.Name   // the tables, views and schemas that it changes
+	objects  []statement.Object // the same with their schemas; a schema itself has no name
+	renames  bool               // it gives the rows of one table to another name
+	unknown  bool               // it may change any object
 	// logins is set if it may change what a session gets at its login, such as privileges.
 	logins bool
 }
@@ -34,7 +34,7 @@ func definitionOf(position uint64, events []byte) definition {
 		d.unknown, d.logins = true, true
 	case parsed.Kind == ddl.Database:
 		d.names, d.logins = []statement.Name{statement.NameOf(parsed.Object().Schema)}, true
-		d.objects = []table{{schema: d.names[0]}}
+		d.objects = []statement.Object{{Schema: d.names[0]}}
 	default:
 		objects := append(slices.Clone(parsed.Objects), parsed.On, parsed.Exchanged)
 		for _, r := range parsed.Renames {
@@ -47,7 +47,7 @@ func definitionOf(position uint64, events []byte) definition {
 		for _, o := range objects {
 			if o.Name != "" {
 				d.names = append(d.names, statement.NameOf(o.Name))
-				d.objects = append(d.objects, tableOf(o.Schema, o.Name))
+				d.objects = append(d.objects, statement.ObjectOf(o.Schema, o.Name))
 			}
 		}
 	}

@@ -10,13 +10,6 @@ import (
 // maxChanged limits the tables that a result of Since lists. Beyond it, all tables count as changed.
 const maxChanged = 4096
 
-// table identifies a table, a view or a routine.
-type table struct{ schema, name statement.Name }
-
-func tableOf(schema, name string) table {
-	return table{statement.NameOf(schema), statement.NameOf(name)}
-}
-
 // accountSchema has the tables that account statements change.
 var accountSchema = statement.NameOf("mysql")
 
@@ -24,7 +17,7 @@ var accountSchema = statement.NameOf("mysql")
 type interval struct {
 	index      *Index
 	generation uint64 // at its end
-	tables     []table
+	tables     []statement.Object
 	schemas    []statement.Name // those with changed definitions
 }
 
@@ -34,9 +27,9 @@ type interval struct {
 func (x *Index) Since(after uint64) func(*statement.SnapshotReads) bool {
 	x.mu.Lock()
 	defer x.mu.Unlock()
-	in, changed := interval{index: x, generation: x.Generation()}, map[table]bool{}
-	for t, position := range x.qualified {
-		if position > after {
+	in, changed := interval{index: x, generation: x.Generation()}, map[statement.Object]bool{}
+	for t, position := range x.tables {
+		if position > after && t.Schema != statement.AnySchema {
 			changed[t] = true
 		}
 	}
@@ -60,7 +53,7 @@ func (x *Index) Since(after uint64) func(*statement.SnapshotReads) bool {
 // addCascades adds the tables that foreign key actions may have changed. A table whose definition
 // is newer than the list of foreign keys may have any parent. The result is false if those tables
 // are not known. The caller holds mu.
-func (x *Index) addCascades(changed map[table]bool) bool {
+func (x *Index) addCascades(changed map[statement.Object]bool) bool {
 	unknown := x.anySince(x.listedAt, func(d *definition) bool {
 		for _, t := range d.objects {
 			changed[t] = true
@@ -79,7 +72,7 @@ func (x *Index) addCascades(changed map[table]bool) bool {
 }
 
 func (in *interval) showsIn(reads *statement.SnapshotReads) bool {
-	isRead := func(t table) bool { return reads.HasTable(t.schema, t.name) }
+	isRead := func(t statement.Object) bool { return reads.HasTable(t.Schema, t.Name) }
 	if slices.ContainsFunc(in.tables, isRead) || (reads.Dictionary && slices.ContainsFunc(in.schemas, reads.HasSchema)) {
 		return true
 	}

@@ -39,8 +39,8 @@ func (i isolation) locksReads() bool { return i == serializable || i == "" }
 
 // Changes is the log's record of changed tables and routines.
 type Changes interface {
-	// Unchanged reports whether nothing with one of the names has changed after a log position.
-	Unchanged(names []statement.Name, after uint64) bool
+	// ObjectsUnchanged reports whether none of the objects has changed after a log position.
+	ObjectsUnchanged(objects []statement.Object, after uint64) bool
 	// Since returns a function that reports whether reads can show a change between a log position and this call. It
 	// returns nil if there is none.
 	Since(after uint64) func(*statement.SnapshotReads) bool
@@ -49,8 +49,8 @@ type Changes interface {
 // CheckInputs returns ReplayChanged unless each write would store the same rows again. The record of changes must
 // cover the old master's whole epoch. The interrupted command can be nil.
 func (r *Replay) CheckInputs(changes Changes, interrupted *Command, programs Programs) error {
-	unchanged := func(names []statement.Name, after uint64) bool {
-		return len(names) == 0 || changes.Unchanged(names, after)
+	unchanged := func(names []statement.Object, after uint64) bool {
+		return len(names) == 0 || changes.ObjectsUnchanged(names, after)
 	}
 	for i := range r.steps {
 		p := &r.steps[i]
@@ -59,7 +59,7 @@ func (r *Replay) CheckInputs(changes Changes, interrupted *Command, programs Pro
 			return r.blame(p, ReplayChanged)
 		}
 		if p.upsert != nil && !r.isolation.locksGaps() { // Run decides, when it has the table's definition
-			p.upsert.tableChanged = r.isolation != readCommitted || !unchanged(p.access.Names, p.position)
+			p.upsert.tableChanged = r.isolation != readCommitted || !unchanged(p.access.Named, p.position)
 		}
 	}
 	// The lost response may have been the error of a deadlock, which has given the transaction's locks to a rival.
@@ -72,7 +72,7 @@ func (r *Replay) CheckInputs(changes Changes, interrupted *Command, programs Pro
 
 // unlockedInputs returns the tables that a step may have stored data from without locking them, and the log
 // position of that data. The last result is false if the log cannot show a change of the inputs.
-func (r *Replay) unlockedInputs(p *plannedStep) (names []statement.Name, position uint64, logged bool) {
+func (r *Replay) unlockedInputs(p *plannedStep) (names []statement.Object, position uint64, logged bool) {
 	switch {
 	case !p.stores || p.failed:
 		return nil, 0, true
@@ -100,13 +100,13 @@ func (r *Replay) mayWait(c *Command, programs Programs) bool {
 
 // lockedTables includes the tables in which the steps have locked existing rows. A rival's use of a new row's key
 // shows in the response.
-func (r *Replay) lockedTables() (names []statement.Name) {
+func (r *Replay) lockedTables() (names []statement.Object) {
 	for i := range r.steps {
 		switch p := &r.steps[i]; {
 		case p.insert != nil:
 			names = append(names, p.access.NeedGaps...)
 		case r.locks(p):
-			names = append(names, p.access.Names...)
+			names = append(names, p.access.Named...)
 		}
 	}
 	return names

@@ -14,7 +14,7 @@ import (
 type plannedStep struct {
 	step
 	access     statement.Access // its targets have schemas, and the statement's own comes first
-	procedures []statement.Name
+	procedures []statement.Object
 	variables  []string // the user variables that it may read
 	assigned   []statement.Assignment
 	reads      statement.Effects
@@ -139,7 +139,7 @@ func (c *Command) planQuery(p *plannedStep, tokens sqltext.Tokens, programs Prog
 	p.timed = p.reads&(statement.ReadsRowCount|statement.ReadsDiagnostics) == 0 &&
 		(p.stores || p.access.Calls || indirect != 0 || statement.ReadsClock(c.Analysis.Names))
 	c.planInsert(p, tokens, indirect)
-	if p.access.Sequence && statement.ReadsClock(p.access.Names) { // a replay stops the clock for the whole command
+	if p.access.Sequence && p.access.Clock { // a replay stops the clock for the whole command
 		return false
 	}
 	// A query's use of these values shows in its response, but a write could store other ones unnoticed.
@@ -211,9 +211,9 @@ func (c *Command) planAccess(p *plannedStep, tokens sqltext.Tokens, programs Pro
 			p.routineReadsVariables = p.routineReadsVariables || in.Routine
 		}
 		if in.Procedure != "" {
-			p.procedures = append(p.procedures, statement.NameOf(in.Procedure))
+			p.procedures = append(p.procedures, statement.ObjectOf(in.Schema, in.Procedure))
 		}
-		p.access.Add(&in.Access)
+		p.access.Add(&in.Access, in.Schema)
 		for _, target := range in.Access.Targets {
 			target.Schema = cmp.Or(target.Schema, in.Schema, c.Schema)
 			p.access.Targets = append(p.access.Targets, target)

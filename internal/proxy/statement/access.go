@@ -23,10 +23,12 @@ type Access struct {
 	// SetsInsertID is set for a procedure or a view that calls LAST_INSERT_ID(expr). Unlike a function or a trigger,
 	// it leaves that value in the session.
 	SetsInsertID bool
+	// Clock is set if it may call a function that reads the clock.
+	Clock bool
 
-	// These lists can have any identifier of the text. Names includes all tables. Unlocked includes those that may
+	// These lists can have any identifier of the text. Named includes all tables. Unlocked includes those that may
 	// be read without locks, and NeedGaps those that are fully locked only from REPEATABLE READ upward.
-	Names, Unlocked, NeedGaps []Name
+	Named, Unlocked, NeedGaps []Object
 	// Tables has few names other than tables, but can be incomplete.
 	Tables []Name
 	// Targets are the tables whose column defaults it may store, and those that a program updates.
@@ -35,9 +37,9 @@ type Access struct {
 	Snapshot SnapshotReads
 }
 
-// Add includes the access of a program that the text may use. Its targets are left out, because they have another
-// default schema.
-func (a *Access) Add(b *Access) {
+// Add includes the access of a text, except for its targets and its snapshot. The default schema
+// of that text is empty if it is not known.
+func (a *Access) Add(b *Access, defaultSchema string) {
 	a.Writes = a.Writes || b.Writes
 	a.Locks = a.Locks || b.Locks
 	a.Calls = a.Calls || b.Calls
@@ -45,9 +47,10 @@ func (a *Access) Add(b *Access) {
 	a.Ignores = a.Ignores || b.Ignores
 	a.Sequence = a.Sequence || b.Sequence
 	a.SetsInsertID = a.SetsInsertID || b.SetsInsertID
-	a.Names = append(a.Names, b.Names...)
-	a.Unlocked = append(a.Unlocked, b.Unlocked...)
-	a.NeedGaps = append(a.NeedGaps, b.NeedGaps...)
+	a.Clock = a.Clock || b.Clock
+	a.Named = appendInSchema(a.Named, b.Named, defaultSchema)
+	a.Unlocked = appendInSchema(a.Unlocked, b.Unlocked, defaultSchema)
+	a.NeedGaps = appendInSchema(a.NeedGaps, b.NeedGaps, defaultSchema)
 	a.Tables = append(a.Tables, b.Tables...)
 }
 
@@ -55,7 +58,7 @@ func (a *Access) Add(b *Access) {
 func AccessOf(s sqltext.Tokens) Access {
 	var a Access
 	if s.Is(0, "show") { // its keywords do not have their usual meaning
-		a.Unlocked = identifiers(s)
+		a.Unlocked = objects(s)
 		return a
 	}
 	a.statement(s, true)
@@ -101,14 +104,16 @@ var committingWords = []string{
 }
 
 func (a *Access) compact() {
-	for _, names := range []*[]Name{&a.Names, &a.Unlocked, &a.NeedGaps, &a.Tables, &a.Snapshot.Tables, &a.Snapshot.Schemas} {
+	a.Named, a.Unlocked, a.NeedGaps = sortedObjects(a.Named), sortedObjects(a.Unlocked), sortedObjects(a.NeedGaps)
+	for _, names := range []*[]Name{&a.Tables, &a.Snapshot.Tables, &a.Snapshot.Schemas} {
 		*names = sortedNames(*names)
 	}
 }
 
 // statement adds a simple statement, with any conditions that precede it in a program.
 func (a *Access) statement(s sqltext.Tokens, reported bool) {
-	a.Names = append(a.Names, identifiers(s)...)
+	a.Named = append(a.Named, objects(s)...)
+	a.Clock = a.Clock || ReadsClock(identifiers(s))
 	a.Calls = a.Calls || findKeyword(s, "call") >= 0
 	a.Uncertain = a.Uncertain || IsUncertain(s)
 	a.Snapshot.qualifiers(s)
@@ -179,7 +184,7 @@ func (a *Access) write(s sqltext.Tokens, reported bool) {
 	switch {
 	case s.Is(0, "insert", "replace"):
 		if !reported && (s.Is(0, "replace") || IsUpsert(s)) {
-			a.NeedGaps = append(a.NeedGaps, NameOf(name))
+			a.NeedGaps = append(a.NeedGaps, ObjectOf(schema, name))
 		}
 	case escapesLocks(s):
 		a.read(s, false)
@@ -197,9 +202,9 @@ func IgnoresErrors(s sqltext.Tokens) bool {
 
 func (a *Access) read(s sqltext.Tokens, locked bool) {
 	if locked {
-		a.NeedGaps = append(a.NeedGaps, identifiers(s)...)
+		a.NeedGaps = append(a.NeedGaps, objects(s)...)
 	} else {
-		a.Unlocked = append(a.Unlocked, identifiers(s)...)
+		a.Unlocked = append(a.Unlocked, objects(s)...)
 	}
 }
 
@@ -265,4 +270,18 @@ func identifiers(s sqltext.Tokens) (names []Name) {
 		}
 	}
 	return names
+}
+
+// objects is like identifiers, but keeps the qualifier of each name.
+func objects(s sqltext.Tokens) (list []Object) {
+	for i, t := range s {
+		switch {
+		case !t.IsName() || s.Is(i+1, "."):
+		case s.Is(i-1, "."):
+			list = append(list, ObjectOf(s.At(i-2).Value(), t.Value()))
+		default:
+			list = append(list, ObjectOf("", t.Value()))
+		}
+	}
+	return list
 }
