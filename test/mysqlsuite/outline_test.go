@@ -1,0 +1,49 @@
+package mysqlsuite
+
+import (
+	"math/rand/v2"
+	"testing"
+
+	"github.com/phxsql/phxsql/internal/harness/outlinetest"
+	"github.com/phxsql/phxsql/internal/harness/testenv"
+	"github.com/phxsql/phxsql/internal/harness/testtools"
+	"github.com/phxsql/phxsql/internal/mysql/install"
+)
+
+// The long test takes every statement of the suite, and the other a random sample.
+func TestOutlinesAgreeWithServerOnRegressionSuite(t *testing.T) {
+	testenv.OnlyFull(t)
+	suite, err := testtools.FetchRegression(t.Context(), install.Options{Progress: func(l string) { t.Log(l) }})
+	if err != nil {
+		t.Fatal(err)
+	}
+	tests, err := Tests(suite.Dir)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if !testenv.Long() {
+		rng := rand.New(rand.NewPCG(testenv.Seed(t, 1), 0))
+		rng.Shuffle(len(tests), func(i, j int) { tests[i], tests[j] = tests[j], tests[i] })
+		tests = tests[:100]
+	}
+	oracle, seen := outlinetest.Start(t), map[string]bool{}
+	for _, test := range tests {
+		statements, err := test.Statements()
+		if err != nil { // it includes a file whose name is computed
+			continue
+		}
+		for _, text := range statements {
+			if seen[text] {
+				continue
+			}
+			seen[text] = true
+			if difference := oracle.Check(text); difference != "" {
+				t.Errorf("%s: %s: %.600q", test.Name, difference, text)
+			}
+		}
+	}
+	t.Logf("%d statements, %d accepted, %d with tables compared", len(seen), oracle.Accepted, oracle.Compared)
+	if oracle.Compared < 100 {
+		t.Error("too few statements were compared")
+	}
+}
