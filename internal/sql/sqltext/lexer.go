@@ -86,7 +86,7 @@ func (l *Lexer) Take(n int) Tokens {
 		if t.Kind == End {
 			break
 		}
-		tokens = append(tokens, t)
+		tokens = tokens.add(t)
 	}
 	return tokens
 }

@@ -57,6 +57,8 @@ type Statement struct {
 	// Rest returns the tokens after Verb. It has the mode in which the server reads the statement.
 	Rest   Lexer
 	Doubts Doubts
+	// Outline is reserved for syntax.Of, which keeps its result here.
+	Outline any
 }
 
 // Text returns the statement's text.
@@ -83,7 +85,7 @@ func (s *Statement) Head(n int) (tokens Tokens) {
 		if len(tokens) == n {
 			break
 		}
-		tokens = append(tokens, t)
+		tokens = tokens.add(t)
 	}
 	return tokens
 }

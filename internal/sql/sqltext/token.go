@@ -1,6 +1,7 @@
 package sqltext
 
 import (
+	"slices"
 	"strings"
 )
 
@@ -110,6 +111,14 @@ func Tokenize(text string, mode Mode) Tokens { return Head(text, mode, len(text)
 func Head(text string, mode Mode, n int) Tokens {
 	l := NewLexer(text, mode)
 	return l.Take(n)
+}
+
+// add appends a token. It doubles the capacity, whereas append would copy a long list many times.
+func (s Tokens) add(t Token) Tokens {
+	if len(s) == cap(s) {
+		s = slices.Grow(s, max(len(s), 4))
+	}
+	return append(s, t)
 }
 
 // At returns the token at i, or an End token.

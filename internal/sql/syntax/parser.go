@@ -20,6 +20,19 @@ func ParseText(text string, mode sqltext.Mode) *Statement {
 	return s
 }
 
+// Of returns the outline of a statement of a script. It parses the statement only once, so callers
+// share the result, and must not modify it. Of must not be called concurrently for one statement.
+func Of(s *sqltext.Statement) *Statement {
+	outline, ok := s.Outline.(*Statement)
+	if !ok {
+		tokens := s.Tokens()
+		outline = Parse(tokens)
+		outline.Unknown = outline.Unknown || tokens.SkipAny(len(outline.Tokens), ";") < len(tokens)
+		s.Outline = outline
+	}
+	return outline
+}
+
 // ParseAll returns the outlines of all statements in the tokens, except for empty ones.
 func ParseAll(tokens sqltext.Tokens) (statements []*Statement) {
 	p := newParser(tokens)
