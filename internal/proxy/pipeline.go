@@ -44,6 +44,7 @@ var trackedStages = []stage{
 	{on: ofClient, run: func(d *dispatcher) result { return d.s.stages.replay.begin(d) }},
 	{on: ofClient, run: func(d *dispatcher) result { return d.s.stages.record.begin(d) }},
 	{on: ofClient, run: func(d *dispatcher) result { return d.s.stages.sample.begin(d) }},
+	{on: fromClient, run: (*dispatcher).limitNesting},
 	{on: afterWait, run: (*dispatcher).reviewCommand},
 	{on: afterWait, run: (*dispatcher).limitAttempts},
 	{on: anyOrigin, exceptSelect: true, run: (*dispatcher).executeAsText},

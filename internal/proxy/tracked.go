@@ -4,6 +4,7 @@ import (
 	"errors"
 	"slices"
 
+	"github.com/phxsql/phxsql/internal/mysql/wire"
 	"github.com/phxsql/phxsql/internal/platform/socket"
 	"github.com/phxsql/phxsql/internal/proxy/admission"
 	"github.com/phxsql/phxsql/internal/proxy/protocol"
@@ -25,6 +26,18 @@ func (d *dispatcher) describe() result {
 	statements := d.command.Analysis.Statements
 	d.selects = len(statements) == 1 && statements[0].Kind == statement.Select && d.state.KnowsMode()
 	return nextUnless(err)
+}
+
+// errTooDeep refuses a statement that has no outline, and that some checks would take long to read.
+var errTooDeep = failure(wire.CodeUnknown, stateGeneral,
+	"the statement has more than 2,000 levels of parentheses (hint: write a long chain of OR or AND without nested parentheses)")
+
+// limitNesting refuses a text that is nested too deeply.
+func (d *dispatcher) limitNesting() result {
+	if d.command.Analysis.TooDeep {
+		return refuse(new(errTooDeep))
+	}
+	return next()
 }
 
 // migrateIfDraining moves the session to the next master during a drain. The command is then dispatched

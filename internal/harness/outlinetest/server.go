@@ -11,6 +11,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"unicode/utf8"
 
 	"github.com/go-sql-driver/mysql"
 
@@ -56,8 +57,15 @@ const (
 	errUnknownRoutine = 1305
 )
 
+// mustBeUnknown matches a routine in another language, and DDL for a database without a name, which
+// the server rejects only when it executes the statement.
+var mustBeUnknown = regexp.MustCompile("(?is)^create\\b.*\\b(function|procedure)\\b.*\\blanguage\\s+javascript|^\\w+ database ``(\\s|$)")
+
 // Check returns how the outline of a statement differs from the server's view, or "".
 func (o *Oracle) Check(text string) string {
+	if !utf8.ValidString(text) { // the connection uses UTF-8, so the server would read other names
+		return ""
+	}
 	code := o.prepare(text)
 	// After any other error, the server may not have read the whole statement, or opened all tables.
 	if !slices.Contains([]uint16{0, errNotPreparable, errUnknownColumn, errUnknownRoutine}, code) {
@@ -67,8 +75,8 @@ func (o *Oracle) Check(text string) string {
 	if len(s.Tokens) == 0 { // only a comment
 		return ""
 	}
-	if o.Accepted++; s.Unknown {
-		return "the server reads the statement, but its outline is unknown"
+	if o.Accepted++; s.Unknown != mustBeUnknown.MatchString(text) {
+		return fmt.Sprintf("the server reads the statement, and Unknown is %v", s.Unknown)
 	}
 	opened := o.openTables()
 	opensAll := s.Kind == syntax.Query || s.Kind == syntax.Do || s.Kind == syntax.Set || s.IsWrite()

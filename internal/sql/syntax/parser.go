@@ -118,7 +118,10 @@ func (p *parser) enclosesQuery(i int) bool {
 // beginsQuery reports whether the token at i is a keyword that begins a query.
 func (p *parser) beginsQuery(i int) bool {
 	t := p.tokens
-	return p.isKeyword(i, "select", "table") || (t.Is(i, "values") && t.Is(i+1, "row")) || (t.Is(i, "with") && t.At(i+1).IsName())
+	if t.Is(i, "with") { // not the WITH of a duality view or of a full-text search
+		return t.Is(i+1, "recursive") || (t.At(i+1).IsName() && t.Is(i+2, "as", "("))
+	}
+	return p.isKeyword(i, "select", "table") || (t.Is(i, "values") && t.Is(i+1, "row"))
 }
 
 // atQuery reports whether a query, with or without parentheses, begins at the current token.

@@ -239,6 +239,9 @@ func (p *parser) joinedTable() bool {
 		p.inParentheses(nil)
 		t.Hinted = true
 	}
+	if p.accept("tablesample") && p.skipTo("(") {
+		p.inParentheses(nil)
+	}
 	if n.Schema != "" || p.visible[n.Name] == 0 {
 		p.current.Tables = append(p.current.Tables, t)
 	}
@@ -261,7 +264,7 @@ var afterTable = append(strings.Fields("from left right use force ignore partiti
 func (p *parser) alias() string {
 	explicit := p.accept("as")
 	t := p.tokens.At(p.at)
-	if !t.IsName() || p.is(afterTable...) {
+	if !t.IsName() || p.is(afterTable...) || (p.is("tablesample") && p.tokens.Is(p.at+1, "system", "bernoulli")) {
 		if explicit {
 			p.fail()
 		}

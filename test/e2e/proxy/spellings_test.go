@@ -15,6 +15,7 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/table"
 	"github.com/phxsql/phxsql/internal/mysql/wire"
 	"github.com/phxsql/phxsql/internal/sql/sqltext"
+	"github.com/phxsql/phxsql/internal/sql/syntax"
 	"github.com/phxsql/phxsql/test/e2e/fixture"
 )
 
@@ -142,6 +143,7 @@ func TestSpellingDoesNotChangeOutcome(t *testing.T) {
 	for _, n := range []*drill.Node{master, fixture.OtherNode(c, master)} {
 		admin := fixture.OpenAs(t, n.RW, c.User, c.Password)
 		users := map[string]*sql.DB{"": admin, "reloader": fixture.OpenAs(t, n.RW, "reloader", "x")}
+		checkNestingLimit(t, ctx, admin)
 		for _, m := range escapedLiterals {
 			t.Run(fmt.Sprintf("master=%t,sql_mode=%s", n == master, m.sqlMode), func(t *testing.T) {
 				r := spellingRun{t: t, ctx: ctx, admin: admin, users: users, sqlMode: m.sqlMode, literal: m.literal, other: m.other}
@@ -154,6 +156,23 @@ func TestSpellingDoesNotChangeOutcome(t *testing.T) {
 	}
 	t.Run("indirect", func(t *testing.T) { checkIndirectStatements(t, ctx, c, fixture.OtherNode(c, master)) })
 	fixture.AwaitEqualData(t, c, ctx)
+}
+
+// checkNestingLimit sends a statement at the limit and beyond it, as a query and as a prepared statement.
+func checkNestingLimit(t *testing.T, ctx context.Context, db *sql.DB) {
+	for depth, refused := range map[int]bool{syntax.MaxDepth: false, syntax.MaxDepth + 1: true} {
+		text := "UPDATE spelled.kept SET a = 1 WHERE ')' = " + strings.Repeat("(", depth) + "'('" + strings.Repeat(")", depth)
+		_, queryErr := db.ExecContext(ctx, text)
+		prepared, prepareErr := db.PrepareContext(ctx, text)
+		if prepareErr == nil {
+			fixture.NoError(t, prepared.Close())
+		}
+		for _, err := range []error{queryErr, prepareErr} {
+			if (err != nil) != refused || (refused && !strings.Contains(err.Error(), "levels of parentheses")) {
+				t.Errorf("%d levels of parentheses: %v", depth, err)
+			}
+		}
+	}
 }
 
 func (r *spellingRun) compare(s handledStatement, onMaster bool) {
