@@ -138,6 +138,7 @@ func (p *parser) isOperator() bool {
 func (p *parser) arguments(call Routine) {
 	s := p.current
 	i := len(s.Calls)
+	call.Block = p.block
 	s.Calls = append(s.Calls, call)
 	if !p.is("(") {
 		return
@@ -151,4 +152,5 @@ func (p *parser) arguments(call Routine) {
 		arguments = p.inParentheses(func() { p.expression(0) })
 	}
 	s.Calls[i].Arguments = arguments
+	s.Calls[i].Windowed = p.tokens.Is(p.tokens.SkipAny(p.at, "from", "first", "last", "respect", "nulls"), "over")
 }

@@ -131,7 +131,9 @@ type Table struct {
 type Routine struct {
 	Name
 	Procedure bool
+	Windowed  bool           // OVER follows the arguments
 	Arguments sqltext.Tokens // without the parentheses
+	Block     *QueryBlock    // the innermost block that contains the call, or nil
 }
 
 // Assignment is one element of a SET list. Value is empty for an element without an equals sign,
@@ -167,14 +169,20 @@ type QueryBlock struct {
 	// Parent is the enclosing block. It is nil if there is none, or if it begins later in the text.
 	Parent   *QueryBlock
 	Position Position
+	// Tokens extends from the block's keyword to the end of its last clause.
+	Tokens sqltext.Tokens
 	// Verb begins with the block's keyword, which its modifiers follow.
 	Verb sqltext.Tokens
 	// From holds the joined tables, also for an UPDATE, and for a DELETE with USING.
 	List, From, Where, Order, Limit, Into sqltext.Tokens
 	// Joined is the number of tables in From, including derived tables and table functions.
 	Joined int
+	// Grouped is set if the block has GROUP BY or HAVING.
+	Grouped bool
 	// Locks holds each locking clause, such as FOR UPDATE OF t NOWAIT, with its keywords.
 	Locks []sqltext.Tokens
+
+	start int // the index of the keyword in the parser's tokens
 }
 
 // All returns the statement and all statements that are nested in it, in the order of the text.

@@ -70,7 +70,7 @@ func (p *parser) beginBlock(position Position, modifiers ...string) *QueryBlock 
 	for p.at++; p.is(modifiers...); {
 		p.at++
 	}
-	p.block = &QueryBlock{Parent: p.block, Position: position, Verb: p.since(start)}
+	p.block = &QueryBlock{Parent: p.block, Position: position, Verb: p.since(start), start: start}
 	p.position = InExpression
 	s.Blocks = append(s.Blocks, p.block)
 	if s.Main == nil && position == Outermost {
@@ -92,7 +92,10 @@ func (p *parser) clauses() {
 			b.Order = p.operand(atClause)
 		case p.accept("limit"):
 			b.Limit = p.operand(atClause)
-		case p.acceptAll("group", "by"), p.accept("having", "window"):
+		case p.acceptAll("group", "by"), p.accept("having"):
+			b.Grouped = true
+			p.operand(atClause)
+		case p.accept("window"):
 			p.operand(atClause)
 		case p.acceptAll("with", "rollup"):
 		case p.accept("into"):
@@ -101,6 +104,7 @@ func (p *parser) clauses() {
 			p.expression(atClause) // OF, NOWAIT and SKIP LOCKED
 			b.Locks = append(b.Locks, p.since(start))
 		default:
+			b.Tokens = p.since(b.start)
 			return
 		}
 	}
