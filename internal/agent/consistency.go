@@ -35,7 +35,10 @@ func (a *Agent) buildChecks(ctx context.Context) {
 		Peers: a.peers, Server: a.db.Server, Journal: a.journal.Journal, Serves: a.serves, Follows: a.isFollower,
 		CatchUp: a.catchUp, Logger: a.component("audit"),
 	})
-	a.journal.Statements.OnChange(a.checker.ObserveChange)
+	a.journal.Statements.OnChange(func(s journal.Statement) {
+		a.checker.ObserveChange(s)
+		a.inputs.ObserveChange(s)
+	})
 	a.accountChanges = newAccountChanges(a)
 	a.journal.OnStatement(func(s journal.Statement) {
 		a.accountChanges.observe(s)

@@ -10,7 +10,7 @@ import (
 	"github.com/phxsql/phxsql/internal/admin/api"
 	"github.com/phxsql/phxsql/internal/migration/importer"
 	"github.com/phxsql/phxsql/internal/mysql/table"
-	"github.com/phxsql/phxsql/internal/sql/ddl"
+	"github.com/phxsql/phxsql/internal/sql/schema"
 )
 
 // When DDL stores values in a table, each server computes those values itself, and different MySQL
@@ -26,8 +26,8 @@ const (
 
 // alterations records when table DDL and row changes were read from the source. It is safe for concurrent use.
 type alterations struct {
-	tracker ddl.Tracker
-	rows    ddl.Tracker
+	tracker schema.Tracker
+	rows    schema.Tracker
 	epoch   atomic.Uint64
 }
 
@@ -42,14 +42,19 @@ func (a *alterations) beginEpoch(epoch uint64) {
 
 // record notes that DDL has altered the given tables. An empty list means that any table might have
 // been altered.
-func (a *alterations) record(tables []ddl.Name) { a.tracker.Record(tables, time.Now()) }
+func (a *alterations) record(tables []schema.Pattern) {
+	if len(tables) == 0 {
+		tables = []schema.Pattern{{}}
+	}
+	a.tracker.Record(time.Now(), tables...)
+}
 
 // recordRows notes that row events have changed the given tables.
-func (a *alterations) recordRows(tables []ddl.Name) { a.rows.Record(tables, time.Now()) }
+func (a *alterations) recordRows(tables []schema.Pattern) { a.rows.Record(time.Now(), tables...) }
 
 // loggedSince reports whether row events or DDL for a table were read at or after time t.
 func (a *alterations) loggedSince(n table.Name, t time.Time) bool {
-	return !a.rows.LastOf(n.Schema, n.Name).Before(t) || !a.tracker.LastOf(n.Schema, n.Name).Before(t)
+	return !a.rows.LastOf(n).Before(t) || !a.tracker.LastOf(n).Before(t)
 }
 
 // last returns the time at which the newest DDL was read from the source.
@@ -61,7 +66,7 @@ func (a *alterations) since(t time.Time) func(table.Name) bool {
 	if a.last().Before(t) {
 		return nil
 	}
-	return func(n table.Name) bool { return !a.tracker.LastOf(n.Schema, n.Name).Before(t) }
+	return func(n table.Name) bool { return !a.tracker.LastOf(n).Before(t) }
 }
 
 // comparesRows reports whether a cut-over requires that all rows have been compared.
@@ -127,7 +132,7 @@ func (c *cutover) compareRemaining(ctx context.Context, st State) error {
 		}
 		// Mark the table as altered, so that the last complete comparison no longer counts as proof
 		// that its rows are equal.
-		c.altered.record([]ddl.Name{{Schema: rows.Differ[0].Table.Schema, Name: rows.Differ[0].Table.Name}})
+		c.altered.record([]schema.Pattern{schema.Pattern(rows.Differ[0].Table)})
 		_, err = c.judgeRows(differingRows([]api.RowDifference{rows.Differ[0].Report()}), nil)
 	case rows.About > maxFinalCompareRows, err != nil && limited.Err() != nil:
 		err = api.Refused(api.NotCompared,

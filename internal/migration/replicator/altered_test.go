@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/phxsql/phxsql/internal/mysql/table"
-	"github.com/phxsql/phxsql/internal/sql/ddl"
+	"github.com/phxsql/phxsql/internal/sql/schema"
 )
 
 func TestTablesAlteredSinceLastComparisonAreSelected(t *testing.T) {
@@ -18,13 +18,13 @@ func TestTablesAlteredSinceLastComparisonAreSelected(t *testing.T) {
 		if !a.since(time.Time{})(named("any")) {
 			t.Error("without a comparison, a table is not selected")
 		}
-		a.record([]ddl.Name{{Schema: "Shop", Name: "before"}})
+		a.record([]schema.Pattern{{Schema: "Shop", Name: "before"}})
 		covered := later()
 		a.beginEpoch(1)
 		if a.since(covered) != nil {
 			t.Error("a new connection of the same leader selects tables")
 		}
-		a.record([]ddl.Name{{Schema: "Shop", Name: "After"}})
+		a.record([]schema.Pattern{{Schema: "Shop", Name: "After"}})
 		if is := a.since(covered); !is(named("after")) || is(named("before")) || is(named("any")) {
 			t.Error("want exactly the altered table to be selected")
 		}

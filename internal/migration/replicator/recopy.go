@@ -16,6 +16,7 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/wire"
 	"github.com/phxsql/phxsql/internal/platform/telemetry"
 	"github.com/phxsql/phxsql/internal/sql/ddl"
+	"github.com/phxsql/phxsql/internal/sql/schema"
 )
 
 // A replica computes some values itself: those of stored generated columns, and those that ALTER
@@ -64,7 +65,7 @@ func (c *cutover) attemptsOf(name table.Name) int {
 	r := &c.comparison.recopies
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if a := r.tables[name]; a.last.After(c.altered.tracker.LastOf(name.Schema, name.Name)) {
+	if a := r.tables[name]; a.last.After(c.altered.tracker.LastOf(name)) {
 		return a.count
 	}
 	return 0
@@ -103,7 +104,7 @@ func sameName(a table.Name) func(table.Name) bool {
 // (State.Stale).
 func (c *cutover) track(ctx context.Context, st State, r *stream) {
 	r.events.stale, r.wrote = st.Stale, c.altered.recordRows
-	r.altered = func(d ddl.Statement, tables []ddl.Name) error {
+	r.altered = func(d ddl.Statement, tables []schema.Pattern) error {
 		// If the source is a PhxSQL cluster, its binary log includes the session variables that DDL
 		// depends on. The members then compute the same values as the source, so the table need not
 		// be noted in State.Computed.

@@ -9,7 +9,7 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/binlog"
 	"github.com/phxsql/phxsql/internal/mysql/rowevent"
 	"github.com/phxsql/phxsql/internal/mysql/table"
-	"github.com/phxsql/phxsql/internal/sql/ddl"
+	"github.com/phxsql/phxsql/internal/sql/schema"
 )
 
 // Table map and row events both begin with a table ID (u48) and flags (u16).
@@ -35,14 +35,14 @@ func (r *eventReader) tableMap(h binlog.Header, head []byte) error {
 	if !ok {
 		return fmt.Errorf("read table map: %w", binlog.ErrMalformed)
 	}
-	schema, name := string(mapped.Schema), string(mapped.Name)
+	name := table.Name{Schema: string(mapped.Schema), Name: string(mapped.Name)}
 	m := &r.txn.maps
-	if !isSystem(r.filter, schema) && r.filter.Table(schema, name) && !slices.Contains(r.stale, table.Name{Schema: schema, Name: name}) {
-		r.protect(query{}, schema, name)
-		if n := (ddl.Name{Schema: schema, Name: name}); !slices.Contains(r.txn.written, n) {
+	if !isSystem(r.filter, name.Schema) && r.filter.Table(name.Schema, name.Name) && !slices.Contains(r.stale, name) {
+		r.protect(query{}, name.Schema, name.Name)
+		if n := schema.Pattern(name); !slices.Contains(r.txn.written, n) {
 			r.txn.written = append(r.txn.written, n)
 		}
-		if !r.trusted && r.mayBeParent(event, table.Name{Schema: schema, Name: name}) {
+		if !r.trusted && r.mayBeParent(event, name) {
 			rowevent.MarkReferenced(event)
 		}
 		m.events = append(m.events, event...)

@@ -11,6 +11,7 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/rewrite"
 	"github.com/phxsql/phxsql/internal/mysql/wire"
 	"github.com/phxsql/phxsql/internal/sql/ddl"
+	"github.com/phxsql/phxsql/internal/sql/schema"
 	"github.com/phxsql/phxsql/internal/sql/sqltext"
 )
 
@@ -172,7 +173,7 @@ func (r *eventReader) selection(q query) selection {
 		query: q, filter: r.filter,
 		named: func(n ddl.Name) {
 			r.protect(q, n.Schema, n.Name)
-			r.txn.named = append(r.txn.named, n)
+			r.txn.named = append(r.txn.named, schema.PatternOf(n))
 		},
 	}
 }

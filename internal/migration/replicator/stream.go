@@ -12,6 +12,7 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/gtid"
 	"github.com/phxsql/phxsql/internal/mysql/wire"
 	"github.com/phxsql/phxsql/internal/sql/ddl"
+	"github.com/phxsql/phxsql/internal/sql/schema"
 	"github.com/phxsql/phxsql/internal/sql/sqltext"
 	"github.com/phxsql/phxsql/paxos"
 )
@@ -35,8 +36,8 @@ type stream struct {
 	history      history        // state of the cluster's log when the stream began
 	voidedAt     paxos.Instance // log position of the last change to the set history.voided
 	decision     decision
-	altered      func(ddl.Statement, []ddl.Name) error // called for table DDL
-	wrote        func([]ddl.Name)                      // called for row changes
+	altered      func(ddl.Statement, []schema.Pattern) error // called for table DDL
+	wrote        func([]schema.Pattern)                      // called for row changes
 	skipped      func(statement, why string)
 	fresh        bool // true until the first transaction of this connection is read
 	added        int  // number of transactions that have been added to the feed

@@ -20,6 +20,7 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/wire"
 	"github.com/phxsql/phxsql/internal/replication/entry"
 	"github.com/phxsql/phxsql/internal/sql/ddl"
+	"github.com/phxsql/phxsql/internal/sql/schema"
 	"github.com/phxsql/phxsql/paxos"
 )
 
@@ -124,7 +125,7 @@ func read(t testing.TB, in []byte, to *fakeLog, r *stream) error {
 	if r.skipped == nil {
 		r.skipped = func(string, string) {}
 	}
-	r.altered, r.wrote = func(ddl.Statement, []ddl.Name) error { return nil }, func([]ddl.Name) {}
+	r.altered, r.wrote = func(ddl.Statement, []schema.Pattern) error { return nil }, func([]schema.Pattern) {}
 	if r.history.executed == nil {
 		r.history = history{&gtid.Set{}, &gtid.Set{}}
 	}

@@ -12,6 +12,7 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/gtid"
 	"github.com/phxsql/phxsql/internal/mysql/queryevent"
 	"github.com/phxsql/phxsql/internal/sql/ddl"
+	"github.com/phxsql/phxsql/internal/sql/schema"
 )
 
 // These binary log event types have no constant in package binlog.
@@ -47,12 +48,12 @@ type transaction struct {
 
 	open     bool // true if the transaction started with BEGIN or an XA statement
 	ended    bool
-	complete bool           // true once all events have been read
-	changes  int            // number of statements and row events that change replicated objects
-	tableDDL *ddl.Statement // the statement, if rows must be compared again after it
-	written  []ddl.Name     // the tables that the transaction's row events refer to
-	named    []ddl.Name     // the objects that the transaction's statements refer to
-	context  bool           // true if an event that sets session state for the next statement was omitted
+	complete bool             // true once all events have been read
+	changes  int              // number of statements and row events that change replicated objects
+	tableDDL *ddl.Statement   // the statement, if rows must be compared again after it
+	written  []schema.Pattern // the tables that the transaction's row events refer to
+	named    []schema.Pattern // the objects that the transaction's statements refer to
+	context  bool             // true if an event that sets session state for the next statement was omitted
 	maps     tableMaps
 	omitted  [2]string        // a statement that was omitted, and why
 	refused  *api.FollowPause // why members cannot apply the transaction; nil if they can

@@ -6,6 +6,7 @@ import (
 
 	"github.com/phxsql/phxsql/internal/mysql/binlog"
 	"github.com/phxsql/phxsql/internal/sql/ddl"
+	"github.com/phxsql/phxsql/internal/sql/schema"
 	"github.com/phxsql/phxsql/internal/sql/sqltext"
 )
 
@@ -52,3 +53,7 @@ func (q Query) DDL() ddl.Statement {
 	d.Resolve(q.Schema, q.ToUTF8)
 	return d
 }
+
+// Change returns the definitions that the statement may change. For the zero value, which stands for
+// an event that could not be read, that is all of them.
+func (q Query) Change() schema.Change { return schema.ChangeOf(q.Text, q.Mode, q.Schema, q.ToUTF8) }

@@ -133,7 +133,7 @@ func (c *Computed) createScratch(ctx context.Context, create string) error {
 
 // counterexamples names the table of the rows that some settings have failed to reproduce.
 func (c *Computed) counterexamples() string {
-	return Name{c.table.Name.Schema, "phxsql_counterexamples"}.Quoted()
+	return Name{Schema: c.table.Name.Schema, Name: "phxsql_counterexamples"}.Quoted()
 }
 
 // digest returns an expression for the hash of a row's stored generated values. It does not depend on the session.

@@ -132,7 +132,7 @@ func (d Definition) members(ctx context.Context, s Session, c Column) (members [
 const scratchKey = "phxsql_row BIGINT AUTO_INCREMENT PRIMARY KEY"
 
 // scratch names the temporary table in which this package tests values.
-func (d Definition) scratch() Name { return Name{d.Name.Schema, "phxsql_scratch"} }
+func (d Definition) scratch() Name { return Name{Schema: d.Name.Schema, Name: "phxsql_scratch"} }
 
 func (d Definition) dropScratch(ctx context.Context, s Session) error {
 	return Exec(ctx, s, "DROP TEMPORARY TABLE IF EXISTS "+d.scratch().Quoted())

@@ -18,7 +18,7 @@ type InnoDBTable struct {
 // Name returns the table's name. It returns false if the name has encoded characters.
 func (t InnoDBTable) Name() (Name, bool) {
 	schema, name, _ := strings.Cut(t.Encoded, "/")
-	return Name{schema, name}, plainName.MatchString(t.Encoded)
+	return Name{Schema: schema, Name: name}, plainName.MatchString(t.Encoded)
 }
 
 var (

@@ -4,6 +4,8 @@ import (
 	"context"
 	"database/sql"
 	"strings"
+
+	"github.com/phxsql/phxsql/internal/sql/schema"
 )
 
 // Queryer runs queries. It is a single session or a connection pool.
@@ -60,6 +62,13 @@ func Strings(ctx context.Context, q Queryer, query string, args ...any) ([][]str
 		_, values, err := scanStrings(rows)
 		return values, err
 	})
+}
+
+// Loader returns a loader of definitions that queries q.
+func Loader(ctx context.Context, q Queryer) schema.Loader {
+	return func(rest string, expressions ...string) ([][]string, error) {
+		return Strings(ctx, q, "SELECT "+strings.Join(expressions, ", ")+" "+rest)
+	}
 }
 
 // Records returns the rows of a query as maps from lowercase column names to values. NULL becomes

@@ -51,7 +51,7 @@ type Filter struct {
 
 // Select returns a query that evaluates a list of expressions for the rows that f selects.
 func (d Definition) Select(list string, f Filter) string {
-	query := "SELECT " + d.Name.rangeHint() + list + " FROM " + d.Name.Quoted()
+	query := "SELECT " + rangeHint(d.Name) + list + " FROM " + d.Name.Quoted()
 	if f.Index != "" {
 		query += " FORCE INDEX (" + sqltext.Name(f.Index) + ")"
 	}
@@ -61,7 +61,7 @@ func (d Definition) Select(list string, f Filter) string {
 // rangeHint returns an optimizer hint that forces an index range scan whenever the condition allows
 // a range scan. FORCE INDEX is not enough if the statistics say that the table is nearly empty: the
 // server would then scan a covering index from its beginning. MySQL 5.7 ignores the hint.
-func (n Name) rangeHint() string {
+func rangeHint(n Name) string {
 	if strings.Contains(n.Name, "*/") { // this name would end the hint's comment early
 		return ""
 	}

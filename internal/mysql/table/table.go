@@ -24,7 +24,7 @@ import (
 	"context"
 	"database/sql"
 
-	"github.com/phxsql/phxsql/internal/sql/sqltext"
+	"github.com/phxsql/phxsql/internal/sql/schema"
 )
 
 // Session is one connection to a server, such as an *sql.Conn. Its character set is utf8mb4.
@@ -42,9 +42,4 @@ const SQLMode = "NO_AUTO_VALUE_ON_ZERO,ALLOW_INVALID_DATES,NO_ENGINE_SUBSTITUTIO
 const Settings = "SET SESSION time_zone = '+00:00', sql_mode = '" + SQLMode + "', group_concat_max_len = 1073741824, sql_select_limit = 18446744073709551615"
 
 // Name identifies a table or another object of a schema.
-type Name struct{ Schema, Name string }
-
-func (n Name) String() string { return n.Schema + "." + n.Name }
-
-// Quoted returns the name for use in a statement.
-func (n Name) Quoted() string { return sqltext.Name(n.Schema) + "." + sqltext.Name(n.Name) }
+type Name = schema.Name

@@ -46,7 +46,6 @@ func readShop(t *testing.T) *Cache {
 func TestCascadesAreFollowedThroughChains(t *testing.T) {
 	c := readShop(t)
 	got := *c.Dependents(in("customers"))
-	got.basis = nil
 	if want := (Dependents{Columns: []string{"id"}, OnUpdate: true, Reached: []table.Name{in("orders"), in("items")}}); !reflect.DeepEqual(got, want) {
 		t.Errorf("got %+v, want %+v", got, want)
 	}
@@ -63,6 +62,7 @@ func TestStatementInvalidatesOnlyWhatItMayChange(t *testing.T) {
 		"TRUNCATE TABLE other":                                          {},
 		"ALTER TABLE elsewhere.other FORCE":                             {},
 		"CREATE FULLTEXT INDEX s ON OTHER (s)":                          {[]string{"other"}, []string{"other"}},
+		"ALTER TABLE İTEMS DROP INDEX s":                                {[]string{"items"}, []string{"customers", "items", "orders"}},
 		"RENAME TABLE other TO old, new TO other":                       {[]string{"other"}, []string{"other"}},
 		"ALTER TABLE items DROP INDEX s":                                {[]string{"items"}, []string{"customers", "items", "orders"}},
 		"ALTER TABLE customers RENAME COLUMN id TO number":              {[]string{"customers", "orders"}, []string{"customers"}},

@@ -5,7 +5,6 @@ import (
 	"slices"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/phxsql/phxsql/internal/sql/sqltext"
 )
@@ -122,27 +121,4 @@ func FuzzParse(f *testing.F) {
 			}
 		}
 	})
-}
-
-func TestTimeOfLastDDLIsTrackedPerTable(t *testing.T) {
-	var tracker Tracker
-	check := func(schema, table string, want int64) {
-		t.Helper()
-		if got := tracker.LastOf(schema, table); tracker.Changed(schema, table) != (want > 0) || (want > 0 && got.Unix() != want) {
-			t.Errorf("%s.%s: changed at %v, want second %d", schema, table, got, want)
-		}
-	}
-	tracker.Record([]Name{{Schema: "Shop", Name: "Größe"}}, time.Unix(1, 0))
-	tracker.Record([]Name{{Schema: "old"}}, time.Unix(2, 0))
-	check("shop", "größe", 1)
-	check("shop", "t", 0)
-	check("old", "t", 2)
-	tracker.Record([]Name{{Schema: "shop", Name: "gr\xf6\xdfe"}}, time.Unix(3, 0))
-	check("shop", "größe", 3)
-	tracker.Record(nil, time.Unix(4, 0))
-	check("shop", "t", 4)
-	for i := range maxTracked + 1 {
-		tracker.Record([]Name{{Schema: "many", Name: fmt.Sprint(i)}}, time.Unix(5, 0))
-	}
-	check("shop", "t", 5)
 }

@@ -292,8 +292,27 @@ func narrowRefusals(t *testing.T, c *drill.Cluster) {
 	expectRefusal(t, "a migration", tryAll(ctx, conn, "CALL migrates()"), "in the procedure migrates, a new column")
 	execAll(t, ctx, conn, "DROP PROCEDURE migrates", "CREATE PROCEDURE migrates() ALTER TABLE first ADD c INT", "CALL migrates()", "CALL leaves()")
 	expectRefusal(t, "a variable that a procedure has left", tryAll(ctx, conn, "INSERT INTO q (a) VALUES (1)"), "narrow.q")
+	guardFollowsDefinitions(t, ctx, conn)
 	membersAgree(t, ctx, c, db, "narrow", salesQuery)
 	fixture.NoError(t, c.Exec(ctx, "DROP DATABASE narrow"))
+}
+
+// guardFollowsDefinitions uses names before DDL makes them hazardous, so that the guard has cached
+// them as harmless.
+func guardFollowsDefinitions(t *testing.T, ctx context.Context, conn *sql.Conn) {
+	refused := func(what, name string) {
+		t.Helper()
+		expectRefusal(t, what, tryAll(ctx, conn, "DELETE FROM "+name+" LIMIT 1"), "differ only in a JSON type")
+	}
+	execAll(t, ctx, conn, readingsTable, addTwins, "CREATE VIEW numbers AS SELECT n FROM readings")
+	refused("a view that hides the JSON column", "numbers")
+	_ = tryAll(ctx, conn, "DELETE FROM copied LIMIT 1") // it does not exist yet
+	execAll(t, ctx, conn, "CREATE TABLE copied SELECT * FROM readings")
+	refused("a table from CREATE TABLE ... SELECT", "copied")
+	execAll(t, ctx, conn, "CREATE VIEW everything AS SELECT * FROM readings", "DROP TABLE readings")
+	_ = tryAll(ctx, conn, "DELETE FROM everything LIMIT 1") // the view is invalid
+	execAll(t, ctx, conn, readingsTable, addTwins)
+	refused("a view whose table was created again", "everything")
 }
 
 // doubtedTablesAreRepaired checks events that are older than their procedure or table, and twins

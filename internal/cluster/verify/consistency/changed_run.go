@@ -61,7 +61,7 @@ type changesRequest struct {
 // commits that statement. It does not block.
 func (a *Checker) ObserveChange(s journal.Statement) {
 	if subjects := subjectsOf(s.Query); len(subjects) > 0 {
-		a.rounds.observeChange(s.Query)
+		a.rounds.observeChange(s.Query.Change())
 		a.changes.add(subjects, s.GTID, time.Now())
 	}
 }

@@ -6,6 +6,7 @@ import (
 
 	"github.com/phxsql/phxsql/internal/mysql/queryevent"
 	"github.com/phxsql/phxsql/internal/sql/ddl"
+	"github.com/phxsql/phxsql/internal/sql/schema"
 	"github.com/phxsql/phxsql/internal/sql/sqltext"
 )
 
@@ -25,38 +26,29 @@ var everything = []subject{
 // subjectsOf returns what a logged statement may have changed. It may return too much. Unless it
 // recognizes the statement, it returns everything.
 func subjectsOf(q queryevent.Query) (list []subject) {
-	d, first := q.DDL(), sqltext.Head(q.Text, q.Mode, 1)
+	change := q.Change()
 	switch {
-	case d.Kind == ddl.Account, first.Is(0, "grant", "revoke", "set"):
-		return mentioned(ddl.Account, q)
-	case d.Kind == ddl.Global:
-		return mentioned(ddl.Global, q)
-	case first.Is(0, "flush", "analyze", "optimize", "repair", "truncate"), d.Temporary:
-		return nil
-	case d.Unknown, d.Verb == ddl.NotDDL:
+	case change.Unknown:
 		return everything
+	case change.Accounts:
+		return mentioned(ddl.Account, q)
+	case change.Global:
+		return mentioned(ddl.Global, q)
 	}
-	add := func(kind ddl.Kind, names ...ddl.Name) {
-		for _, n := range names {
-			list = append(list, subject{kind, scopeName(n.Schema), scopeName(n.Name)})
+	for _, o := range change.Objects {
+		kinds := []ddl.Kind{o.Kind}
+		switch {
+		case o.Action&schema.Redefined == 0:
+			continue
+		case o.Kind == ddl.Function:
+			kinds[0] = ddl.Procedure
+		case o.Kind == ddl.Table && o.Action == schema.Created:
+			kinds = append(kinds, newTable)
+		case o.Kind == ddl.Table && o.Action&schema.Renamed != 0: // RENAME TABLE also renames views, and moves triggers
+			kinds = append(kinds, ddl.View, ddl.Trigger)
 		}
-	}
-	switch d.Kind {
-	case ddl.Table, ddl.Index:
-		add(ddl.Table, d.Tables()...)
-		if d.Is(ddl.Create, ddl.Table) {
-			add(newTable, d.Tables()...)
-		}
-		for _, r := range d.Renames { // RENAME TABLE also renames views, and moves triggers
-			add(ddl.View, r.Old, r.New)
-			add(ddl.Trigger, r.New)
-		}
-	case ddl.Function:
-		add(ddl.Procedure, d.Objects...)
-	default:
-		add(d.Kind, d.Objects...)
-		for _, r := range d.Renames {
-			add(d.Kind, r.New)
+		for _, kind := range kinds {
+			list = append(list, subject{kind, scopeName(o.Name.Schema), scopeName(o.Name.Name)})
 		}
 	}
 	return list

@@ -10,7 +10,7 @@ import (
 	"github.com/phxsql/phxsql/internal/cluster/peers"
 	"github.com/phxsql/phxsql/internal/mysql/queryevent"
 	"github.com/phxsql/phxsql/internal/platform/telemetry"
-	"github.com/phxsql/phxsql/internal/sql/ddl"
+	"github.com/phxsql/phxsql/internal/sql/schema"
 	"github.com/phxsql/phxsql/paxos"
 )
 
@@ -55,7 +55,7 @@ type localRound struct {
 	source repairSource
 	ddl    recentDDL // DDL logged since the round was announced
 	// redefined holds the schema objects of all kinds that DDL has changed in that time.
-	redefined ddl.Tracker
+	redefined schema.Tracker
 }
 
 // begin marks the round as started. It returns false if the round had already started.
@@ -130,15 +130,20 @@ func (m *roundTracker) observe(q queryevent.Query) {
 }
 
 // observeChange is like observe, for the repair of definitions.
-func (m *roundTracker) observeChange(q queryevent.Query) {
+func (m *roundTracker) observeChange(change schema.Change) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if m.current == nil || m.current.ctx.Err() != nil {
 		return
 	}
-	if d := q.DDL(); d.Unknown || len(d.Objects) > 0 {
-		m.current.redefined.Record(append(d.Tables(), d.Objects...), time.Now())
+	changed := change.Tables(schema.Redefined)
+	for _, o := range change.Objects {
+		changed = append(changed, o.Name)
+		if o.Table != (schema.Pattern{}) {
+			changed = append(changed, o.Table)
+		}
 	}
+	m.current.redefined.Record(time.Now(), changed...)
 }
 
 func (m *roundTracker) of(id string) *localRound {

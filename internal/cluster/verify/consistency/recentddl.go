@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"github.com/phxsql/phxsql/internal/mysql/queryevent"
-	"github.com/phxsql/phxsql/internal/sql/ddl"
+	"github.com/phxsql/phxsql/internal/sql/schema"
 )
 
 // recentDDL tracks the DDL that was logged during a comparison round. The round reads from an
@@ -13,23 +13,16 @@ import (
 // instant ALTER TABLE, a query can succeed but return different rows or columns. No DDL is missed,
 // because each statement is in the log before any server commits it. recentDDL is safe for
 // concurrent use.
-type recentDDL struct{ tracker ddl.Tracker }
+type recentDDL struct{ tracker schema.Tracker }
 
 // add records a statement if it can change an existing table, its indexes, or which table a name
 // refers to.
 func (d *recentDDL) add(q queryevent.Query) {
-	switch s := q.DDL(); {
-	case s.Unknown:
-		d.tracker.Record(nil, time.Now())
-	case s.Is(ddl.Drop, ddl.Database):
-		d.tracker.Record(s.Objects, time.Now())
-	case s.Kind == ddl.Index, s.Kind == ddl.Table && !slices.Contains([]ddl.Verb{ddl.Create, ddl.Analyze, ddl.Repair}, s.Verb):
-		d.tracker.Record(s.Tables(), time.Now())
-	}
+	d.tracker.Record(time.Now(), q.Change().Tables(schema.AnyAction&^(schema.Created|schema.Analyzed))...)
 }
 
 // changed reports whether a statement may have changed the table.
-func (d *recentDDL) changed(t Table) bool { return d.tracker.Changed(t.Schema, t.Name) }
+func (d *recentDDL) changed(t Table) bool { return d.tracker.Changed(schema.Name(t)) }
 
 // discard returns a copy of the given checksums. In the copy, a checksum is marked as unknown if
 // DDL has changed its table during the round.

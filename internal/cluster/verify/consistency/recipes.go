@@ -11,7 +11,7 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/catalog"
 	"github.com/phxsql/phxsql/internal/mysql/table"
 	"github.com/phxsql/phxsql/internal/mysql/wire"
-	"github.com/phxsql/phxsql/internal/sql/ddl"
+	"github.com/phxsql/phxsql/internal/sql/schema"
 	"github.com/phxsql/phxsql/internal/sql/sqltext"
 )
 
@@ -44,7 +44,7 @@ func newRecipe(id catalog.ID, statements ...string) recipe {
 
 // encodeRecipes is like Rows, for a chunk of definitions or accounts. SHOW CREATE ignores the
 // session's snapshot, so it fails if DDL has changed one of the objects since then.
-func encodeRecipes(ctx context.Context, s Session, p Chunk, sums []uint64, since *ddl.Tracker) ([]byte, error) {
+func encodeRecipes(ctx context.Context, s Session, p Chunk, sums []uint64, since *schema.Tracker) ([]byte, error) {
 	found, err := readObjects(ctx, s, p)
 	if err != nil {
 		return nil, err
@@ -57,7 +57,7 @@ func encodeRecipes(ctx context.Context, s Session, p Chunk, sums []uint64, since
 		}
 		c, err := recipeOf(ctx, s, p, id)
 		switch {
-		case id.Kind != accountKind && id.Kind != catalog.Schema && since.Changed(c.ID.Schema, c.ID.Name):
+		case id.Kind != accountKind && id.Kind != catalog.Schema && since.Changed(c.ID.Qualified()):
 			return nil, errChanged
 		case errors.Is(err, errNotRecreated), errors.Is(err, table.ErrInexact), errors.Is(err, catalog.ErrUnrepresentable):
 			c.Refusal = strings.TrimSuffix(err.Error(), ": "+errNotRecreated.Error())

@@ -115,7 +115,6 @@ func mayDepend(text string) bool { return containsAny(text, "/", "aes_", "name",
 // Observe keeps track of which tables depend on pinned variables (see pinned). It is called for
 // each statement in the log, before any server commits the statement. It does not block.
 func (m *Master) Observe(s journal.Statement) {
-	m.tables.observe(s.Query.DDL(), s.GTID)
 	if interrupt := m.announce(s.Query, s.GTID); interrupt != nil {
 		go interrupt(context.Background())
 	}

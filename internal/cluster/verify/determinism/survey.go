@@ -155,7 +155,7 @@ func (a *Amender) readTraits(ctx context.Context, name table.Name) (*traits, err
 // noteStatement is called for each logged statement, before the statement commits. It records what
 // the statement makes outdated.
 func (a *Amender) noteStatement(q queryevent.Query, d ddl.Statement) {
-	a.definitions.forget(d, addsTraits(d, q.Text, q.Mode))
+	a.definitions.forget(q.Change(), addsTraits(d, q.Text, q.Mode))
 	var found ability
 	if d.Unknown || d.Kind == ddl.Procedure || d.Kind == ddl.Function || d.Kind == ddl.Trigger {
 		for one, words := range abilityWords {

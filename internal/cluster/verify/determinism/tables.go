@@ -2,7 +2,6 @@ package determinism
 
 import (
 	"context"
-	"maps"
 	"slices"
 	"strings"
 	"sync"
@@ -14,7 +13,8 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/wire"
 	"github.com/phxsql/phxsql/internal/proxy/programs"
 	"github.com/phxsql/phxsql/internal/proxy/statement"
-	"github.com/phxsql/phxsql/internal/sql/ddl"
+	"github.com/phxsql/phxsql/internal/replication/journal"
+	"github.com/phxsql/phxsql/internal/sql/schema"
 	"github.com/phxsql/phxsql/internal/sql/sqltext"
 )
 
@@ -36,9 +36,9 @@ type tableCache struct {
 	pending    gtid.GTID
 	generation uint64
 
-	bases map[table.Name][]baseTable // a table itself, or the tables of a view
-	names map[string]keylessName     // by a name without its schema
-	joins map[joinKey]string         // the reason to refuse a statement, or ""
+	bases schema.Cache[[]baseTable] // a table itself, or the tables of a view
+	names map[string]keylessName    // by a name without its schema
+	joins map[joinKey]string        // the reason to refuse a statement, or ""
 	// harmless tells whether the programs that a name invokes can update and delete rows without an
 	// examination.
 	harmless map[programKey]bool
@@ -60,26 +60,24 @@ type programKey struct {
 	name  statement.Name
 }
 
-// observe is called for each statement in the log, before any server commits it.
-func (c *tableCache) observe(d ddl.Statement, g gtid.GTID) {
-	if d.Verb == ddl.NotDDL || d.Kind == ddl.Account || d.Verb == ddl.Truncate || d.Verb == ddl.Analyze {
+// ObserveChange removes from the guard's cache what a statement makes outdated. It must be called for
+// each statement in the log, including CREATE TABLE ... SELECT, before any server commits it.
+func (m *Master) ObserveChange(s journal.Statement) { m.tables.observe(s.Query.Change(), s.GTID) }
+
+func (c *tableCache) observe(change schema.Change, g gtid.GTID) {
+	if !change.Affects(schema.Redefined) {
 		return
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.pending = g
 	c.forgetConclusions()
-	if d.Unknown || d.Kind == ddl.Database {
-		c.bases, c.names = nil, nil
-	}
-	for _, changed := range d.Tables() {
-		maps.DeleteFunc(c.bases, func(name table.Name, bases []baseTable) bool {
-			return strings.EqualFold(name.Name, changed.Name) || (len(bases) > 0 && bases[0].name != name)
-		})
+	c.bases.Invalidate(change)
+	for _, changed := range change.Tables(schema.Redefined) {
 		for name, known := range c.names {
 			switch {
-			case !strings.EqualFold(name, changed.Name):
-			case known.found || len(known.changed) == maxSchemas:
+			case !changed.Matches(table.Name{Schema: changed.Schema, Name: name}):
+			case known.found || len(known.changed) == maxSchemas || changed.Schema == "":
 				delete(c.names, name)
 			case !slices.Contains(known.changed, changed.Schema):
 				c.names[name] = keylessName{changed: append(slices.Clip(known.changed), changed.Schema)}
@@ -93,7 +91,8 @@ func (c *tableCache) reset() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.forgetConclusions()
-	c.bases, c.names = nil, nil
+	c.bases.Clear()
+	c.names = nil
 }
 
 // forgetConclusions removes what depends on several objects. The caller holds mu.
@@ -120,8 +119,19 @@ func cached[K comparable, V any](ctx context.Context, m *Master, entries *map[K]
 	return refill(ctx, m, entries, key, read)
 }
 
-// refill reads an entry, and stores it unless DDL may have made it outdated.
-func refill[K comparable, V any](ctx context.Context, m *Master, entries *map[K]V, key K, read func() (V, error)) (value V, err error) {
+// refill reads an entry of one of the maps of Master.tables; see readCurrent.
+func refill[K comparable, V any](ctx context.Context, m *Master, entries *map[K]V, key K, read func() (V, error)) (V, error) {
+	return readCurrent(ctx, m, read, func(value V) {
+		if *entries == nil || len(*entries) == maxCached {
+			*entries = map[K]V{}
+		}
+		(*entries)[key] = value
+	})
+}
+
+// readCurrent reads a value. Unless DDL may have made the value outdated, it then calls store while
+// it holds the lock of Master.tables.
+func readCurrent[V any](ctx context.Context, m *Master, read func() (V, error), store func(V)) (value V, err error) {
 	c := &m.tables
 	c.mu.Lock()
 	pending, generation := c.pending, c.generation
@@ -139,10 +149,7 @@ func refill[K comparable, V any](ctx context.Context, m *Master, entries *map[K]
 	defer c.mu.Unlock()
 	if err == nil && committed && generation == c.generation {
 		c.pending = gtid.GTID{}
-		if *entries == nil || len(*entries) == maxCached {
-			*entries = map[K]V{}
-		}
-		(*entries)[key] = value
+		store(value)
 	}
 	return value, err
 }
@@ -158,8 +165,15 @@ func (m *Master) dictionary(ctx context.Context, schema string, mode sqltext.Mod
 // basesOf returns the tables that a change of a table or view can affect. The name must have a
 // schema.
 func (m *Master) basesOf(ctx context.Context, name table.Name) ([]baseTable, error) {
-	return cached(ctx, m, &m.tables.bases, name, func() (bases []baseTable, err error) {
-		for names, i := []table.Name{name}, 0; i < len(names); i++ {
+	m.tables.mu.Lock()
+	known, found := m.tables.bases.Get(name)
+	m.tables.mu.Unlock()
+	if found {
+		return known, nil
+	}
+	names := []table.Name{name}
+	return readCurrent(ctx, m, func() (bases []baseTable, err error) {
+		for i := 0; i < len(names); i++ {
 			rows, err := table.Strings(ctx, m.o.Server.DB(), "SHOW CREATE TABLE "+names[i].Quoted())
 			switch {
 			case wire.IsServerError(err): // the statement fails too, or uses a temporary table
@@ -182,7 +196,7 @@ func (m *Master) basesOf(ctx context.Context, name table.Name) ([]baseTable, err
 			}
 		}
 		return bases, nil
-	})
+	}, func(bases []baseTable) { m.tables.bases.Put(name, bases, names[1:]...) })
 }
 
 func parseBaseTable(name table.Name, definition string) baseTable {
@@ -197,8 +211,9 @@ func (m *Master) knownToHaveKey(name string) bool {
 	return found && !known.found && len(known.changed) == 0
 }
 
-// mayBeKeyless reports whether any schema has a table or view of the given name with a JSON column
-// and no key. That saves most statements the query for their default schema.
+// mayBeKeyless reports whether any schema has a table of the given name with a JSON column and no
+// key, or a view of that name. That saves most statements the query for their default schema. Every
+// view counts, because it can hide the JSON column, and changes with tables of other names.
 func (m *Master) mayBeKeyless(ctx context.Context, name string) (bool, error) {
 	known, found := lookup(&m.tables, &m.tables.names, name)
 	if found && len(known.changed) == 0 {
@@ -208,15 +223,16 @@ func (m *Master) mayBeKeyless(ctx context.Context, name string) (bool, error) {
 		if !utf8.ValidString(name) {
 			return keylessName{}, nil
 		}
-		query, arguments := "SELECT 1 FROM information_schema.columns WHERE table_name = ?", []any{name}
+		named, arguments := "table_name = ?", []any{name}
 		if known, found := lookup(&m.tables, &m.tables.names, name); found && len(known.changed) > 0 {
-			query += " AND table_schema IN (?" + strings.Repeat(", ?", len(known.changed)-1) + ")"
+			named += " AND table_schema IN (?" + strings.Repeat(", ?", len(known.changed)-1) + ")"
 			for _, schema := range known.changed {
 				arguments = append(arguments, schema)
 			}
 		}
-		query += " GROUP BY table_schema HAVING MAX(data_type = 'json') AND NOT MAX(column_key = 'PRI') LIMIT 1"
-		rows, err := table.Strings(ctx, m.o.Server.DB(), query, arguments...)
+		rows, err := table.Strings(ctx, m.o.Server.DB(), "SELECT 1 FROM information_schema.columns WHERE "+named+
+			" GROUP BY table_schema HAVING MAX(data_type = 'json') AND NOT MAX(column_key = 'PRI')"+
+			" UNION ALL SELECT 1 FROM information_schema.views WHERE table_schema <> 'sys' AND "+named+" LIMIT 1", slices.Concat(arguments, arguments)...)
 		if wire.HasCode(err, wire.CodeCannotConvert) { // no table can have the name
 			err = nil
 		}

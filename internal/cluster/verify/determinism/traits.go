@@ -10,6 +10,7 @@ import (
 
 	"github.com/phxsql/phxsql/internal/mysql/table"
 	"github.com/phxsql/phxsql/internal/sql/ddl"
+	"github.com/phxsql/phxsql/internal/sql/schema"
 	"github.com/phxsql/phxsql/internal/sql/sqltext"
 )
 
@@ -82,17 +83,14 @@ func foldedKey(b, tableKey []byte) []byte {
 }
 
 // forget is called for each logged statement, before the statement commits. It discards the traits
-// of the tables that the statement may define. A table that is dropped with its database need not
-// be forgotten, because it is used again only after a statement that names it. For the
-// parameter extends, see addsTraits.
-func (c *definitions) forget(d ddl.Statement, extends bool) {
-	if d.Unknown {
-		*c = definitions{outdated: true}
-	}
-	if d.Verb == ddl.Analyze || d.Verb == ddl.Truncate {
-		return
-	}
-	for _, t := range d.Tables() {
+// of the tables that the statement may define. A dropped table need not be forgotten, because it is
+// used again only after a statement that names it. For the parameter extends, see addsTraits.
+func (c *definitions) forget(change schema.Change, extends bool) {
+	for _, t := range change.Tables(schema.Redefined &^ schema.Dropped) {
+		if t.Schema == "" || t.Name == "" {
+			*c = definitions{outdated: true}
+			return
+		}
 		folded := foldedKey(nil, tableKey(nil, []byte(t.Schema), []byte(t.Name)))
 		clear(c.group(folded))
 		if extends {

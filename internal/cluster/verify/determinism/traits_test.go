@@ -4,6 +4,7 @@ import (
 	"testing"
 
 	"github.com/phxsql/phxsql/internal/sql/ddl"
+	"github.com/phxsql/phxsql/internal/sql/schema"
 	"github.com/phxsql/phxsql/internal/sql/sqltext"
 )
 
@@ -36,16 +37,16 @@ func TestSurveyIsIgnoredForTablesThatDDLDefines(t *testing.T) {
 		"RENAME TABLE a TO b, e.u TO t":          true,
 		"ALTER TABLE e.u RENAME TO d.t":          true,
 		"ALTER TABLE":                            true,
+		"IMPORT TABLE FROM 't.sdi'":              true,
+		"XA COMMIT X'01',X'',1":                  false,
 		"ALTER TABLE e.t ADD n INT":              false,
 		"ALTER TABLE `größe` ADD n INT":          false,
 		"CREATE TABLE u LIKE t":                  false,
 		"TRUNCATE TABLE t":                       false,
 		"GRANT SELECT ON t TO u":                 false,
 	} {
-		d := ddl.ParseText(text, sqltext.Mode{})
-		d.Resolve("d", nil)
 		var c definitions
-		c.forget(d, true)
+		c.forget(schema.ChangeOf(text, sqltext.Mode{}, "d", nil), true)
 		if got := c.outdated || c.read["d\x00t"] != nil; got != want {
 			t.Errorf("%s: d.t is forgotten: %v", text, got)
 		}
