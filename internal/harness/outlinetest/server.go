@@ -59,7 +59,7 @@ const (
 
 // mustBeUnknown matches a routine in another language, and DDL for a database without a name, which
 // the server rejects only when it executes the statement.
-var mustBeUnknown = regexp.MustCompile("(?is)^create\\b.*\\b(function|procedure)\\b.*\\blanguage\\s+javascript|^\\w+ database ``(\\s|$)")
+var mustBeUnknown = regexp.MustCompile("(?is)^create\\b.*\\b(function|procedure)\\b.*\\blanguage\\s+(javascript|python|ruby)|^\\w+ database ``(\\s|$)")
 
 // Check returns how the outline of a statement differs from the server's view, or "".
 func (o *Oracle) Check(text string) string {
@@ -72,7 +72,7 @@ func (o *Oracle) Check(text string) string {
 		return ""
 	}
 	s := syntax.ParseText(text, o.Mode)
-	if len(s.Tokens) == 0 { // only a comment
+	if len(s.Tokens) == 0 || (code == errUnknownColumn && mayChangeDerivedTable(s)) {
 		return ""
 	}
 	if o.Accepted++; s.Unknown != mustBeUnknown.MatchString(text) {
@@ -85,6 +85,16 @@ func (o *Oracle) Check(text string) string {
 	}
 	o.Compared += min(len(opened), 1)
 	return compare(s, opened)
+}
+
+// mayChangeDerivedTable reports whether an outline may be unknown because the statement changes a
+// derived table. The server refuses that too, but only after it has found all columns.
+func mayChangeDerivedTable(s *syntax.Statement) bool {
+	if !s.Unknown || (s.Kind != syntax.Update && s.Kind != syntax.Delete) {
+		return false
+	}
+	stored := slices.DeleteFunc(slices.Clone(s.Tables), func(t syntax.Table) bool { return t.Block != s.Main })
+	return len(stored) < s.Main.Joined
 }
 
 func compare(s *syntax.Statement, opened map[string]bool) string {
