@@ -244,6 +244,7 @@ func TestReplayedTransactionStoresWhatItsClientHasSeen(t *testing.T) {
 		{"BEGIN; UPDATE r SET n = n + 1; COMMIT; BEGIN; INSERT r (u) VALUES (2); SELECT id FROM r; CALL raise(3); INSERT r (u) VALUES (3);", allRows},
 		{"BEGIN", "UPDATE r SET n = 4", "SELECT GET_LOCK('brief', 0)", "SELECT RELEASE_LOCK('brief')", allRows},
 		{"BEGIN", "UPDATE r SET n = n + 1", "COMMIT AND CHAIN", "UPDATE r SET n = n + 2", allRows},
+		{"BEGIN", "UPDATE r SET n = ST_X(ST_SwapXY(POINT(1, 2))) + LENGTH(FORMAT_BYTES(1024))", allRows},
 		{"BEGIN", "INSERT INTO r (u) VALUES (2);", "SELECT LAST_INSERT_ID()"},
 		{"SET TRANSACTION ISOLATION LEVEL SERIALIZABLE", "START TRANSACTION READ ONLY", "SELECT REPEAT('x', 300000)", allRows},
 		{"BEGIN", "INSERT INTO r (u) VALUES (?), (?) ON DUPLICATE KEY UPDATE u = VALUES(u) <- 2 3", "INSERT IGNORE INTO r (u) VALUES (4)", allRows},

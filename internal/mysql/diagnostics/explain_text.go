@@ -6,6 +6,7 @@ import (
 	"strings"
 	"unicode/utf8"
 
+	"github.com/phxsql/phxsql/internal/sql/builtin"
 	"github.com/phxsql/phxsql/internal/sql/sqltext"
 )
 
@@ -21,24 +22,14 @@ const (
 	errMisread = Unexplainable("the sample depends on the sql_mode or the character set of its session")
 )
 
-// beforeParenthesis lists the words that may precede "(" in a statement that is passed to EXPLAIN.
-// They are keywords, and built-in functions that have no side effect and do not wait. Other
-// functions are refused, because even EXPLAIN evaluates a function whose arguments are constant.
-// The list also omits functions that multiply the length of a string, such as HEX, because nested
-// calls of them could build a huge value.
-var beforeParenthesis = strings.Fields(`all and as between by case distinct div else from having in index interval join key like mod not of on
-	or over partition regexp rlike row select straight_join then using when where xor
-	binary cast char convert datetime decimal coalesce greatest if ifnull isnull least nullif
-	any_value avg bit_and bit_or bit_xor count group_concat grouping json_arrayagg json_objectagg max min std stddev sum variance
-	dense_rank first_value lag last_value lead ntile rank row_number
-	abs ceil ceiling conv crc32 exp floor ln log pow power rand round sign sqrt truncate
-	ascii bin_to_uuid char_length concat concat_ws elt field find_in_set format inet6_aton inet6_ntoa inet_aton inet_ntoa instr lcase left
-	length locate lower ltrim md5 position regexp_like reverse right rtrim sha1 sha2 strcmp substr substring substring_index trim
-	ucase unhex upper uuid_to_bin
-	adddate convert_tz curdate current_date current_timestamp curtime date date_add date_format date_sub datediff day dayofmonth dayofweek
-	extract from_unixtime hour last_day minute month now quarter second str_to_date subdate sysdate time timediff timestamp timestampadd
-	timestampdiff to_days unix_timestamp utc_date utc_timestamp week weekday year yearweek
-	json_array json_contains json_contains_path json_extract json_length json_object json_overlaps json_type json_unquote json_value`)
+// mayExplain reports whether a word may precede "(" in a statement that is passed to EXPLAIN. It
+// must be a keyword, or a cheap built-in function without effects, because even EXPLAIN evaluates a
+// function whose arguments are constant.
+func mayExplain(word sqltext.Token) bool {
+	const inputs = builtin.ReadsSettings | builtin.ReadsClock | builtin.ReadsLiveClock | builtin.Random
+	traits := builtin.Lookup(word.Text, builtin.Oldest)
+	return traits.Has(builtin.Keyword|builtin.Cheap) && traits.PureExcept(inputs)
+}
 
 // maxNesting limits the depth of parentheses in a statement that is explained. Nested function
 // calls can build huge strings, and the server cannot be interrupted while it compares such
@@ -50,7 +41,7 @@ var timeLimitHint = regexp.MustCompile(`(?i)/\*\+\s*MAX_EXECUTION_TIME\s*\(\s*\d
 
 // selectOf builds the SELECT that is explained in place of a sampled statement. It checks all
 // tokens first, so the result has no comment, subquery, variable or locking clause, and calls only
-// the functions in beforeParenthesis. The second result is true if the sampled statement is an
+// the functions of mayExplain. The second result is true if the sampled statement is an
 // UPDATE or a DELETE.
 func selectOf(x Sample) (query string, converted bool, err error) {
 	if strings.HasPrefix(x.Normalized, "PREPARE ") || strings.HasPrefix(x.Normalized, "EXECUTE ") {
@@ -134,7 +125,7 @@ func checkTokens(tokens sqltext.Tokens, normalized string) error {
 			if depth++; depth > maxNesting {
 				return Unexplainable("its parentheses are nested too deeply")
 			}
-			if i == 0 || name.Kind == sqltext.Symbol || (name.Is(beforeParenthesis...) && !tokens.Is(i-2, ".")) ||
+			if i == 0 || name.Kind == sqltext.Symbol || (mayExplain(name) && !tokens.Is(i-2, ".")) ||
 				tokens.Is(i+1, "select", "with", "table", "values") {
 				continue
 			}

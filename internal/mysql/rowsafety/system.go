@@ -7,6 +7,7 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/rewrite"
 	"github.com/phxsql/phxsql/internal/mysql/systemschema"
 	"github.com/phxsql/phxsql/internal/mysql/wire"
+	"github.com/phxsql/phxsql/internal/sql/builtin"
 	"github.com/phxsql/phxsql/internal/sql/ddl"
 	"github.com/phxsql/phxsql/internal/sql/sqltext"
 )
@@ -201,12 +202,6 @@ func (f *systemFinder) hasColumn(table name, wanted string) bool {
 	return slices.ContainsFunc(columns, func(c column) bool { return c.name == wanted })
 }
 
-// aggregates lists the functions that make a view not updatable.
-var aggregates = []string{
-	"avg", "bit_and", "bit_or", "bit_xor", "count", "group_concat", "json_arrayagg", "json_objectagg", "max", "min", "over",
-	"std", "stddev", "stddev_pop", "stddev_samp", "sum", "var_pop", "var_samp", "variance",
-}
-
 // view examines the query of a CREATE VIEW. If the view would be updatable, clients could write to
 // its tables through it, so each of those tables that is in the mysql schema is recorded as
 // changed. The rules are those of "Updatable and Insertable Views" in the MySQL manual.
@@ -223,7 +218,7 @@ func (f *systemFinder) view(s sqltext.Tokens, schema string) {
 		// hold a subquery if they contain SELECT or ORDER BY, not necessarily as the first word.
 		if s.Is(i, "(") && s[:s.SkipParentheses(i)].Find(i+1, "select", "order") >= 0 {
 			i = max(s.SkipParentheses(i)-1, i)
-		} else if s.Is(i, aggregates...) && s.Is(i+1, "(") {
+		} else if s.Is(i+1, "(") && (s.Is(i, "over") || builtin.Lookup(s[i].Text, builtin.Oldest).Has(builtin.Aggregate)) {
 			return
 		}
 	}

@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"github.com/phxsql/phxsql/internal/mysql/table"
+	"github.com/phxsql/phxsql/internal/sql/builtin"
 	"github.com/phxsql/phxsql/internal/sql/ddl"
 	"github.com/phxsql/phxsql/internal/sql/sqltext"
 )
@@ -49,11 +50,17 @@ func KeylessWithJSON(definition sqltext.Tokens) (columns []Column) {
 // stop early, uses a JSON column, or has a value that varies between rows. It does not consider
 // stored functions.
 func MaySeparateTwins(s sqltext.Tokens, columns []Column) bool {
-	return slices.ContainsFunc(s, func(t sqltext.Token) bool {
+	const varies = builtin.Random | builtin.ReadsLiveClock | builtin.ChangesSession | builtin.Locks
+	for i, t := range s {
 		named := func(c Column) bool { return (c.JSON || c.Virtual) && strings.EqualFold(c.Name, t.Value()) }
-		return t.Is("limit", "ignore", "natural", ":=", "rand", "random_bytes", "uuid", "uuid_short", "sysdate") ||
-			(t.IsName() && slices.ContainsFunc(columns, named))
-	})
+		switch {
+		case t.Is("limit", "ignore", "natural", ":="),
+			t.IsName() && slices.ContainsFunc(columns, named),
+			s.Is(i+1, "(") && builtin.Lookup(t.Value(), builtin.Newest).Has(varies):
+			return true
+		}
+	}
+	return false
 }
 
 // HasTwins searches a table with the given function. It fails if the table has more than maxRows

@@ -13,6 +13,7 @@ import (
 	"github.com/phxsql/phxsql/internal/proxy/programs"
 	"github.com/phxsql/phxsql/internal/proxy/state"
 	"github.com/phxsql/phxsql/internal/proxy/statement"
+	"github.com/phxsql/phxsql/internal/sql/builtin"
 	"github.com/phxsql/phxsql/internal/sql/charset"
 	"github.com/phxsql/phxsql/internal/sql/sqltext"
 )
@@ -187,11 +188,7 @@ func (p *predictor) approximate(t sqltext.Tokens) prediction {
 	return unknownValue
 }
 
-// pureFunctions have no effects, and their results depend only on their arguments.
-var pureFunctions = strings.Fields(`cast char coalesce concat concat_ws convert elt from_base64 if ifnull in lcase left lower
-	lpad ltrim mid nullif quote replace reverse right rpad rtrim substr substring substring_index trim ucase unhex upper`)
-
-// pureWords are the other words that a pure expression can have.
+// pureWords are the words, other than functions, that a pure expression can have.
 var pureWords = strings.Fields(`and as binary case char else end false is like not null or then true using when
 	ascii latin1 utf8 utf8mb3 utf8mb4 _ascii _binary _latin1 _utf8 _utf8mb3 _utf8mb4 b n x`)
 
@@ -207,7 +204,8 @@ func isPure(t sqltext.Tokens) bool {
 			return false
 		case k.Kind != sqltext.Word, strings.HasPrefix(k.Text, "0x"):
 		case t.Is(i+1, "(") && t[i+1].From == k.To():
-			if !k.Is(pureFunctions...) {
+			const notScalar = builtin.Keyword | builtin.Aggregate | builtin.Window
+			if f := builtin.Lookup(k.Text, builtin.Oldest); !k.Is("in") && (!f.PureExcept(0) || f.Has(notScalar)) {
 				return false
 			}
 		case !k.Is(pureWords...) && !k.Is("if", "in"):

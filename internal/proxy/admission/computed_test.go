@@ -14,6 +14,7 @@ func TestPredictionIsExactOnlyIfNothingCanChangeIt(t *testing.T) {
 		"":                                       "@q",
 		"DO 1; USE d; SET @other = 1;":           "@q",
 		"SET @a = 'x'; SET @Q = CONCAT(@A, @b);": "CONCAT(('x'), (@b))",
+		"SET @q = REPEAT('x', 2);":               "REPEAT('x', 2)",
 		"SET @a = 'x', @q = @a;":                 "(@a)",
 		"DELETE FROM t; SET @q = LOWER('X');":    "LOWER('X')",
 
@@ -24,6 +25,7 @@ func TestPredictionIsExactOnlyIfNothingCanChangeIt(t *testing.T) {
 		"SET @q = 'x'; DO @q := 'y';":                                    "",
 		"SET @q = d.concat('x');":                                        "",
 		"SET @q = concat ('x');":                                         "",
+		"SET @q = FROM_UNIXTIME(0);":                                     "",
 		"SET @q = UUID();":                                               "",
 		"SET @q = @@sql_mode;":                                           "",
 		"SET @q = (SELECT a FROM t);":                                    "",

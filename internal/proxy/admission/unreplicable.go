@@ -12,6 +12,7 @@ import (
 	"github.com/phxsql/phxsql/internal/proxy/programs"
 	"github.com/phxsql/phxsql/internal/proxy/state"
 	"github.com/phxsql/phxsql/internal/proxy/statement"
+	"github.com/phxsql/phxsql/internal/sql/builtin"
 	"github.com/phxsql/phxsql/internal/sql/charset"
 	"github.com/phxsql/phxsql/internal/sql/ddl"
 	"github.com/phxsql/phxsql/internal/sql/sqltext"
@@ -227,13 +228,22 @@ func (r *review) checkDefiner(t sqltext.Tokens, d ddl.Statement) error {
 func checkAddedColumns(clauses []ddl.Clause) error {
 	for _, clause := range clauses {
 		for i, t := 1, clause.Definition; clause.Op == ddl.AddColumn && i < len(t); i++ {
-			if t.Is(i, "connection_id", "current_role", "ps_current_thread_id", "ps_thread_id", "roles_graphml") && t.Is(i+1, "(") {
-				return state.Unsupported("a new column cannot be filled with "+strings.ToUpper(t[i].Text)+"(), which differs on followers and in a restore",
+			if callAt(t, i).Has(builtin.Unguarded) {
+				return state.Unsupported("a new column cannot be filled with "+strings.ToUpper(t[i].Value())+"(), which differs on followers and in a restore",
 					"add the column first, then use ALTER COLUMN ... SET DEFAULT")
 			}
 		}
 	}
 	return nil
+}
+
+// callAt returns the traits of the built-in function whose call may begin at token i, even if its
+// name is quoted. It returns zero for other tokens.
+func callAt(t sqltext.Tokens, i int) builtin.Traits {
+	if !t[i].IsName() || !t.Is(i+1, "(") || t.Is(i-1, ".", "references") {
+		return 0
+	}
+	return builtin.Lookup(t[i].Value(), builtin.Newest)
 }
 
 // checkFormatID refuses an XA identifier whose format ID does not fit into the signed 32-bit field
@@ -292,9 +302,10 @@ func (r *review) emptyPassword(t sqltext.Tokens) error {
 // checkSchedule refuses CREATE EVENT and ALTER EVENT if the schedule could differ between members,
 // because each server evaluates the schedule itself.
 func checkSchedule(t sqltext.Tokens) error {
+	const differs = builtin.Local | builtin.Random | builtin.ReadsSession | builtin.Locks
 	for i := t.Find(0, "schedule"); i >= 0 && i < len(t) && !t.Is(i, "do"); i++ {
-		if t.Is(i, "sysdate", "connection_id", "uuid", "uuid_short", "random_bytes") && t.Is(i+1, "(") {
-			return state.Unsupported("the schedule of an event cannot use "+strings.ToUpper(t[i].Text)+"(), which has another value on followers",
+		if callAt(t, i).Has(differs) && !t.Is(i, "rand", "last_insert_id") { // the server logs the inputs of these two
+			return state.Unsupported("the schedule of an event cannot use "+strings.ToUpper(t[i].Value())+"(), which has another value on followers",
 				"use NOW() or a constant")
 		}
 	}

@@ -1,8 +1,7 @@
 package statement
 
 import (
-	"slices"
-
+	"github.com/phxsql/phxsql/internal/sql/builtin"
 	"github.com/phxsql/phxsql/internal/sql/ddl"
 	"github.com/phxsql/phxsql/internal/sql/sqltext"
 )
@@ -220,17 +219,12 @@ func joinsTables(s sqltext.Tokens) bool {
 	return findKeyword(s, ",", "join", "straight_join") >= 0
 }
 
-// serverFunctions show the moment of their call, or the state of one server.
-var serverFunctions = []string{
-	"sysdate", "connection_id", "is_used_lock", "is_free_lock", "version", "icu_version", "ps_current_thread_id", "ps_thread_id", "load_file",
-}
-
 // IsUncertain reports whether a text can have another effect although the session and all replicated tables are
 // the same. Random values do not count.
 func IsUncertain(s sqltext.Tokens) bool {
 	for i, t := range s {
 		switch {
-		case s.Is(i+1, "(") && t.IsName() && slices.Contains(serverFunctions, t.Lower()),
+		case s.Is(i+1, "(") && t.IsName() && builtin.Lookup(t.Value(), builtin.Newest).Has(builtin.Local),
 			s.Is(i+1, ".") && t.IsName() && IsSystemSchema(t.Value()),
 			t.Is("@@") && !s.Is(i+1, "identity", "last_insert_id"),
 			t.Is("into") && s.Is(i+1, "outfile", "dumpfile"),
@@ -245,7 +239,7 @@ func IsUncertain(s sqltext.Tokens) bool {
 // ReadsPreciseClock reports whether a text has a time function with a precision, such as NOW(6).
 func ReadsPreciseClock(s sqltext.Tokens) bool {
 	for i, t := range s {
-		if s.Is(i+1, "(") && !s.Is(i+2, ")") && clockWords[NameOf(t.Text)] != "" {
+		if s.Is(i+1, "(") && !s.Is(i+2, ")") && builtin.Lookup(t.Value(), builtin.Newest).Has(builtin.ReadsClock) {
 			return true
 		}
 	}

@@ -5,6 +5,7 @@ import (
 	"strings"
 	"unicode"
 
+	"github.com/phxsql/phxsql/internal/sql/builtin"
 	"github.com/phxsql/phxsql/internal/sql/charset"
 	"github.com/phxsql/phxsql/internal/sql/sqltext"
 	"github.com/phxsql/phxsql/internal/sql/syntax"
@@ -323,7 +324,7 @@ func (s *scanner) function() {
 		*e |= WaitsForGTIDs
 	case name.Is("found_rows"):
 		*e |= ReadsFoundRows
-	case name.Is("get_lock", "service_get_read_locks", "service_get_write_locks", "release_lock", "release_all_locks"):
+	case builtin.Lookup(name.Text, builtin.Newest).Has(builtin.Locks), name.Is("service_get_read_locks", "service_get_write_locks"):
 		*e |= TakesLocks
 		s.locks++
 	}

@@ -1,6 +1,9 @@
 package statement
 
-import "github.com/phxsql/phxsql/internal/sql/sqltext"
+import (
+	"github.com/phxsql/phxsql/internal/sql/builtin"
+	"github.com/phxsql/phxsql/internal/sql/sqltext"
+)
 
 // DataUse says which version of the replicated data a statement depends on.
 type DataUse uint8
@@ -65,8 +68,7 @@ func mayReadTables(t sqltext.Tokens) bool {
 		case one.Is("table", "join", "straight_join"), one.Is("from") && !isServerTable(t.From(i+1)):
 			return true
 		case one.IsName() && t.Is(i+1, "("):
-			name := callName(one.Text)
-			if one.Kind != sqltext.Word || t.Is(i-1, ".") || (!portableCalls[name].is(one) && !serverCalls[name].is(one)) {
+			if traitsOf(one, t.Is(i-1, "."), builtin.Oldest).Has(builtin.Unknown | builtin.Locks) {
 				return true
 			}
 		}
@@ -90,11 +92,6 @@ func isServerTable(t sqltext.Tokens) bool {
 
 // serverViews are the tables of information_schema that monitoring tools read by default.
 var serverViews = []string{"processlist", "innodb_trx", "innodb_metrics", "innodb_cmp", "innodb_cmpmem", "innodb_buffer_pool_stats"}
-
-// serverCalls are the built-in functions, other than portableCalls, with which drivers and
-// monitoring tools ask about their session or their server.
-var serverCalls = wordsByName(callName, `connection_id current_user database found_rows gtid_subset gtid_subtract last_insert_id now row_count
-	schema session_user sleep sysdate system_user user utc_timestamp version wait_for_executed_gtid_set`)
 
 func namesUserTable(t sqltext.Tokens) bool {
 	for i := range t {

@@ -1,10 +1,12 @@
 package statement
 
 import (
+	"cmp"
 	"slices"
 	"strings"
 
 	"github.com/phxsql/phxsql/internal/proxy/placement"
+	"github.com/phxsql/phxsql/internal/sql/builtin"
 	"github.com/phxsql/phxsql/internal/sql/sqltext"
 )
 
@@ -91,7 +93,7 @@ func scanRead(lexer sqltext.Lexer) (r Read, why placement.Reason) {
 			if previous.Is("as") && second.IsName() {
 				common = append(common, NameOf(second.Value()))
 			}
-			if previous.Kind != sqltext.Word || second.Is(".") || !portableCalls[CallName(false, previous.Text)].is(previous) {
+			if !isPortableCall(previous, second.Is("."), lexer.Mode.Version) {
 				return r, placement.Function
 			}
 			r.Names = appendName(r.Names, CallName(false, previous.Text))
@@ -100,10 +102,10 @@ func scanRead(lexer sqltext.Lexer) (r Read, why placement.Reason) {
 			if slices.Contains(systemSchemas[:], name) {
 				return r, placement.SystemTable
 			}
-			if t.Kind == sqltext.Word && masterWords[name] != "" && !previous.Is(".") {
+			if traitsOf(t, previous.Is("."), lexer.Mode.Version).Has(builtin.Bare) {
 				return r, placement.Function
 			}
-			r.TopLevel = r.TopLevel || topLevelWords[name] != ""
+			r.TopLevel = r.TopLevel || t.Is(topLevelWords...)
 			r.Names = appendName(r.Names, name)
 			if ahead := lexer; previous.Is("from", "join", "table") && !t.Is("dual", "lateral") && !ahead.Next().Is("(") {
 				sources = appendName(sources, name)
@@ -126,54 +128,33 @@ var systemSchemas = [...]Name{NameOf("information_schema"), NameOf("performance_
 // IsSystemSchema reports whether the tables of a schema can differ between servers.
 func IsSystemSchema(schema string) bool { return slices.Contains(systemSchemas[:], NameOf(schema)) }
 
-// word is a keyword or a function name in lowercase.
-type word string
+// topLevelWords are the modifiers that only the outermost query can have.
+var topLevelWords = []string{"sql_calc_found_rows", "sql_no_cache", "sql_buffer_result", "high_priority"}
 
-func (w word) is(t sqltext.Token) bool { return t.Is(string(w)) }
-
-func wordsByName(name func(string) Name, list string) map[Name]word {
-	words := map[Name]word{}
-	for w := range strings.FieldsSeq(list) {
-		words[name(w)] = word(w)
+// traitsOf returns the traits of the function that a token names. A quoted name, or one with a
+// schema, can refer to a stored function, and is therefore unknown.
+func traitsOf(name sqltext.Token, qualified bool, version int) builtin.Traits {
+	if name.Kind != sqltext.Word || qualified {
+		return builtin.Unknown
 	}
-	return words
+	return builtin.Lookup(name.Text, version)
 }
 
-// masterWords are the reserved words that read the server's clock or the session's identity.
-var masterWords = wordsByName(NameOf, `current_user current_date current_time current_timestamp localtime localtimestamp utc_date utc_time utc_timestamp`)
+// isPortableCall reports whether a portable query can call a function. RAND is allowed, because its
+// results are arbitrary on any server. The caller must check that UNIX_TIMESTAMP has an argument.
+func isPortableCall(name sqltext.Token, qualified bool, version int) bool {
+	return traitsOf(name, qualified, version).PureExcept(builtin.ReadsSettings) || (!qualified && name.Is("rand", "unix_timestamp"))
+}
 
-// topLevelWords are the modifiers that only the outermost query can have.
-var topLevelWords = wordsByName(NameOf, `sql_calc_found_rows sql_no_cache sql_buffer_result high_priority`)
-
-// portableCalls are the words that can precede a parenthesis in a portable query: keywords, type names,
-// and the built-in functions whose results depend only on their arguments and the session's settings.
-// RAND is included, because its results are arbitrary on any server. MATCH is not, because relevance
-// depends on each server's index statistics.
-var portableCalls = wordsByName(callName, `
-	select distinct distinctrow all any some exists from join straight_join lateral on using where by having as
-	union except intersect in and or xor not like regexp rlike between case when then else div mod interval row values
-	over partition index key columns of binary char nchar varchar character decimal numeric float double int integer
-	bigint smallint tinyint datetime
-	avg bit_and bit_or bit_xor count group_concat json_arrayagg json_objectagg max min std stddev stddev_pop stddev_samp
-	sum var_pop var_samp variance any_value grouping
-	cume_dist dense_rank first_value lag last_value lead nth_value ntile percent_rank rank row_number
-	cast convert coalesce greatest least if ifnull isnull nullif
-	abs acos asin atan atan2 bit_count ceil ceiling conv cos cot crc32 degrees exp floor ln log log10 log2 pi pow power
-	radians rand round sign sin sqrt tan truncate
-	ascii bin bit_length char_length character_length charset collation concat concat_ws elt export_set field
-	find_in_set format from_base64 hex insert instr lcase left length locate lower lpad ltrim make_set mid oct
-	octet_length ord position quote regexp_instr regexp_like regexp_replace regexp_substr repeat replace reverse right
-	rpad rtrim soundex space strcmp substr substring substring_index to_base64 trim ucase unhex upper
-	adddate addtime convert_tz date date_add date_format date_sub datediff day dayname dayofmonth dayofweek dayofyear
-	extract from_days from_unixtime get_format hour last_day makedate maketime microsecond minute month monthname
-	period_add period_diff quarter sec_to_time second str_to_date subdate subtime time time_format time_to_sec timediff
-	timestamp timestampadd timestampdiff to_days to_seconds unix_timestamp week weekday weekofyear year yearweek
-	json_array json_array_append json_array_insert json_contains json_contains_path json_depth json_extract json_insert
-	json_keys json_length json_merge_patch json_merge_preserve json_object json_overlaps json_pretty json_quote
-	json_remove json_replace json_search json_set json_table json_type json_unquote json_valid json_value
-	md5 sha sha1 sha2 bin_to_uuid uuid_to_bin is_uuid inet_aton inet_ntoa inet6_aton inet6_ntoa is_ipv4 is_ipv6
-	point st_asbinary st_asgeojson st_astext st_contains st_distance st_distance_sphere st_geomfromtext st_intersects
-	st_latitude st_longitude st_srid st_within st_x st_y mbrcontains mbrintersects mbrwithin`)
+// viewQuery returns a lexer for the tokens of a view's definition after the first head tokens. The
+// mode has no version if the server has printed the definition. It then quotes the names of stored
+// functions, so every other function is built in.
+func viewQuery(text string, mode sqltext.Mode, head int) sqltext.Lexer {
+	mode.Version = cmp.Or(mode.Version, builtin.Newest)
+	lexer := sqltext.NewLexer(text, mode)
+	lexer.Take(head)
+	return lexer
+}
 
 // portabilityOf examines the definition of a view or a stored function, to determine whether a
 // query that uses it can run on a follower. If not, the result includes NeedsMaster. The result for
@@ -184,9 +165,7 @@ func portabilityOf(view bool, text string, mode sqltext.Mode, head int) Effects 
 	if !view {
 		return NeedsMaster
 	}
-	lexer := sqltext.NewLexer(text, mode)
-	lexer.Take(head)
-	if _, why := scanRead(lexer); why != "" && why != placement.NoTable {
+	if _, why := scanRead(viewQuery(text, mode, head)); why != "" && why != placement.NoTable {
 		return HidesTables | NeedsMaster
 	}
 	return HidesTables

@@ -20,6 +20,19 @@ func TestQueriesThatCanRunOnFollowersAreRecognized(t *testing.T) {
 	}
 }
 
+func TestNewFunctionsAreKnownOnlyWhereTheServerHasThem(t *testing.T) {
+	const text = "SELECT VECTOR_DIM(a), ST_SwapXY(b), FORMAT_BYTES(c) FROM t"
+	for version, known := range map[int]bool{90704: true, 80402: false} {
+		mode := sqltext.Mode{Version: version}
+		if r, _ := ReadOf(text, mode); (r != nil) != known {
+			t.Errorf("version %d: portable is %t, want %t", version, r != nil, known)
+		}
+		if r := RepetitionOf(sqltext.Token{}, sqltext.NewLexer(text, mode), ""); (r.Effects == 0 && len(r.OtherCalls) == 0) != known {
+			t.Errorf("version %d: the repetition is %+v", version, r)
+		}
+	}
+}
+
 func TestConversionToSubqueryReplacesPlaceholders(t *testing.T) {
 	got := AsSubquery("SELECT '?;' FROM t WHERE a=?OR b /* ? */ LIMIT ?; -- end", sqltext.Mode{})
 	if want := "(SELECT '?;' FROM t WHERE a= 1 OR b /* ? */ LIMIT  1   -- end\n)"; got != want {

@@ -36,13 +36,17 @@ func Programs(text string, mode sqltext.Mode) (defined []Program, relevant bool)
 	case d.Kind == ddl.Table:
 		for _, r := range d.Renames {
 			p := Program{Name: NameOf(r.New.Name), Uses: []Name{NameOf(r.Old.Name)}}
-			defined = append(append(defined, p), passTriggers(p)...)
+			defined = append(append(defined, p), passTriggers(p, false)...)
 		}
 		return defined, d.Unknown || len(defined) > 0
 	case d.Kind == ddl.Trigger:
 		name = d.On
 	case !d.Is(d.Verb, ddl.View, ddl.Procedure, ddl.Function):
 		return nil, d.Unknown
+	}
+	duality := false
+	if d.Kind == ddl.View {
+		text, duality = withoutDualityTags(text, mode)
 	}
 	p := scanBody(sqltext.NewLexer(text, mode), nil).named(NameOf(name.Name))
 	tokens := sqltext.Tokenize(text, mode)
@@ -57,6 +61,9 @@ func Programs(text string, mode sqltext.Mode) (defined []Program, relevant bool)
 		p.Uses = sortedNames(withTriggers(p.Uses))
 	}
 	p.follow(tokens, d)
+	if duality {
+		p.Inputs.Access.Targets = dualityTables(tokens)
+	}
 	if d.Kind == ddl.Procedure {
 		p.Inputs.FinalCommit = FinalCommit{finalCommitOf(tokens.From(d.Next)), mode}
 	}
@@ -71,7 +78,7 @@ func Programs(text string, mode sqltext.Mode) (defined []Program, relevant bool)
 		}
 		return asTrigger(p, func(event string) bool { return hasWord(head, event) }), true
 	case ddl.View:
-		defined = append([]Program{p}, passTriggers(p)...)
+		defined = append([]Program{p}, passTriggers(p, duality)...)
 	default:
 		defined = []Program{p, p.named(callClass(d.Kind == ddl.Procedure, p.Name == nonASCII))}
 	}

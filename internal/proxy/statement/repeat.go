@@ -4,6 +4,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/phxsql/phxsql/internal/sql/builtin"
 	"github.com/phxsql/phxsql/internal/sql/sqltext"
 )
 
@@ -87,19 +88,20 @@ func (r *Repetition) noteSchema(schema string) {
 func (r *Repetition) noteCall(name sqltext.Token, qualified bool, lexer sqltext.Lexer) {
 	call := CallName(false, name.Value())
 	r.Names = appendName(r.Names, call)
-	builtIn := name.Kind == sqltext.Word && !qualified
-	switch ahead := lexer; {
-	case builtIn && name.Is("group_concat") && !closeParenthesis(&ahead):
-		r.Restrict(Varies, "it calls GROUP_CONCAT() without ORDER BY")
-	case builtIn && varyingCalls[call].is(name):
-		r.Restrict(Varies, "it calls "+strings.ToUpper(name.Text)+"()")
-	case builtIn && (portableCalls[call].is(name) || repeatableCalls[call].is(name)):
-	case !qualified && namesCommonTable(lexer):
-	default:
-		if !builtIn || !harmlessCalls[call].is(name) {
-			r.OtherCalls = append(r.OtherCalls, call)
-		}
+	traits := traitsOf(name, qualified, lexer.Mode.Version)
+	switch {
+	case traits == builtin.Unknown && !qualified && namesCommonTable(lexer):
+	case traits.Has(builtin.Unknown | builtin.Locks | builtin.Waits | builtin.ReadsFiles):
+		r.OtherCalls = append(r.OtherCalls, call)
 		r.Restrict(MustNotExplain, "it calls a function that may have side effects")
+	case traits.Has(builtin.Delays), name.Is(privateCalls...):
+		r.Restrict(MustNotExplain, "it calls a function that may have side effects")
+	case name.Is("group_concat"):
+		if !closeParenthesis(&lexer) {
+			r.Restrict(Varies, "it calls GROUP_CONCAT() without ORDER BY")
+		}
+	case !traits.PureExcept(repeatedInputs), traits.Has(builtin.Ordered) && !traits.Has(builtin.Window):
+		r.Restrict(Varies, "it calls "+strings.ToUpper(name.Text)+"()")
 	}
 }
 
@@ -129,37 +131,26 @@ func namesCommonTable(lexer sqltext.Lexer) bool {
 	return t.Is(")") && lexer.Next().Is("as") && lexer.Next().Is("(")
 }
 
-func callName(w string) Name { return CallName(false, w) }
+// repeatedInputs are the inputs of functions that a repetition takes from the client's session.
+const repeatedInputs = builtin.ReadsSettings | builtin.ReadsClock | builtin.ReadsSchema
 
-// varyingCalls are the built-in functions that have no side effects, but whose results depend on the clock, the
-// session, the server, chance, or the order in which rows are read.
-var varyingCalls = wordsByName(callName, `
-	sysdate rand random_bytes uuid uuid_short connection_id current_user current_role session_user system_user user
-	version icu_version found_rows row_count last_insert_id match any_value json_arrayagg json_objectagg`)
+// privateCalls change nothing, but only the client's own session should repeat them.
+var privateCalls = []string{"aes_encrypt", "aes_decrypt", "is_used_lock", "is_free_lock"}
 
-// repeatableCalls supplements portableCalls with keywords, and with built-in functions that have equal results on
-// two connections with the same data and settings, including timestamp.
-var repeatableCalls = wordsByName(callName, `
-	now curdate curtime current_date current_time current_timestamp localtime localtimestamp utc_date utc_time utc_timestamp
-	unix_timestamp
-	set value default against escape for both leading trailing sql_calc_found_rows sql_no_cache sql_big_result
-	sql_small_result sql_buffer_result high_priority update rollup
-	database schema coercibility weight_string name_const compress uncompress uncompressed_length extractvalue updatexml
-	is_ipv4_compat is_ipv4_mapped json_merge json_schema_valid json_storage_size
-	linestring polygon multipoint multilinestring multipolygon geometrycollection st_area st_aswkb st_aswkt st_buffer
-	st_centroid st_crosses st_disjoint st_envelope st_equals st_geohash st_geometryfromtext st_geometrytype
-	st_geomfromgeojson st_geomfromwkb st_intersection st_isvalid st_length st_makeenvelope st_overlaps st_pointfromtext
-	st_touches st_transform st_union mbrcoveredby mbrcovers mbrdisjoint mbrequals mbroverlaps mbrtouches`)
-
-// harmlessCalls change nothing, but only the client's own session should repeat them.
-var harmlessCalls = wordsByName(callName, `sleep aes_encrypt aes_decrypt is_used_lock is_free_lock`)
-
-var clockWords = wordsByName(NameOf, `
-	now curdate curtime current_date current_time current_timestamp localtime localtimestamp utc_date utc_time utc_timestamp unix_timestamp`)
+// clockNames has the Name of each function that reads the time at which its statement began.
+var clockNames = func() map[Name]bool {
+	names := map[Name]bool{}
+	for name, traits := range builtin.All() {
+		if traits.Has(builtin.ReadsClock) {
+			names[NameOf(name)] = true
+		}
+	}
+	return names
+}()
 
 // ReadsClock reports whether a query with the given words may read the time at which it began.
 func ReadsClock(words []Name) bool {
-	return slices.ContainsFunc(words, func(n Name) bool { return clockWords[n] != "" })
+	return slices.ContainsFunc(words, func(n Name) bool { return clockNames[n] })
 }
 
 // repetitionOfProgram returns the effects of a view or a stored function on the repetition of a statement that
@@ -168,9 +159,7 @@ func repetitionOfProgram(view bool, text string, mode sqltext.Mode, head int) Ef
 	if !view {
 		return MustNotExplain
 	}
-	lexer := sqltext.NewLexer(text, mode)
-	lexer.Take(head)
-	return RepetitionOf(sqltext.Token{}, lexer, "").Effects
+	return RepetitionOf(sqltext.Token{}, viewQuery(text, mode, head), "").Effects
 }
 
 // RepeatedSettings are the system variables, apart from the character sets, that a repetition takes from the

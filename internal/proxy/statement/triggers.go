@@ -37,10 +37,16 @@ func withTriggers(words []Name) []Name {
 }
 
 // passTriggers returns the programs through which a write to a view or a renamed table fires the triggers of the
-// tables that it uses.
-func passTriggers(p Program) (passing []Program) {
-	for _, e := range triggerEvents {
-		passing = append(passing, Program{Name: p.Name ^ e.mask, Uses: sortedNames(e.appendNames(slices.Clone(p.Uses), p.Uses))})
+// tables that it uses. With anyEvent, each kind of write can fire the triggers of all events.
+func passTriggers(p Program, anyEvent bool) (passing []Program) {
+	for _, write := range triggerEvents {
+		uses := slices.Clone(p.Uses)
+		for _, e := range triggerEvents {
+			if anyEvent || e.mask == write.mask {
+				uses = e.appendNames(uses, p.Uses)
+			}
+		}
+		passing = append(passing, Program{Name: p.Name ^ write.mask, Uses: sortedNames(uses)})
 	}
 	return passing
 }

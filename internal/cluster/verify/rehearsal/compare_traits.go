@@ -12,6 +12,7 @@ import (
 	"github.com/phxsql/phxsql/internal/proxy"
 	"github.com/phxsql/phxsql/internal/proxy/placement"
 	"github.com/phxsql/phxsql/internal/proxy/statement"
+	"github.com/phxsql/phxsql/internal/sql/builtin"
 	"github.com/phxsql/phxsql/internal/sql/sqltext"
 )
 
@@ -30,10 +31,6 @@ type queryTraits struct {
 	names        []string // its words and identifiers, in lowercase
 }
 
-// orderedCalls are the functions whose result can depend on the order in which the server reads rows.
-var orderedCalls = strings.Fields(`group_concat json_arrayagg json_objectagg st_collect any_value
-	row_number lag lead first_value last_value nth_value ntile`)
-
 // byteCalls are the functions whose results can differ for strings that are equal in their collation, by more than
 // foldValues removes.
 var byteCalls = strings.Fields("hex length char_length character_length octet_length bit_length ascii ord crc32 md5 sha sha1 sha2 to_base64")
@@ -45,7 +42,7 @@ func ownTraits(tokens sqltext.Tokens, view bool) (t queryTraits) {
 	depth, aggregateEnd := 0, 0
 	layered := view // an aggregate function may read values that another one, or DISTINCT, has chosen
 	for i, token := range tokens {
-		call := tokens.Is(i+1, "(")
+		call, traits := tokens.Is(i+1, "("), builtin.Lookup(token.Text, builtin.Newest)
 		if call && token.Is("sum", "avg", "count", "min", "max") && i >= aggregateEnd {
 			aggregateEnd = tokens.SkipParentheses(i + 1)
 		}
@@ -57,7 +54,7 @@ func ownTraits(tokens sqltext.Tokens, view bool) (t queryTraits) {
 			depth--
 		case token.Is("limit") && (depth > 0 || view):
 			t.undetermined = whyInnerLimit
-		case call && token.Is(orderedCalls...), token.Is("rows") && depth > 0:
+		case call && traits.Has(builtin.Ordered), token.Is("rows") && depth > 0:
 			t.usesOrder = true
 		case call && token.Is(deviationCalls...):
 			t.undetermined = whyFloatSum
@@ -138,9 +135,10 @@ func (n *namedSources) refresh(s *sideSession) error {
 
 func viewTraits(definition string) queryTraits {
 	t := ownTraits(sqltext.Tokenize(definition, sqltext.Mode{}), true)
-	_, why := statement.ReadOf(definition, sqltext.Mode{})
+	mode := sqltext.Mode{Version: builtin.Newest} // the server quotes the names of stored functions
+	_, why := statement.ReadOf(definition, mode)
 	t.varies = why != "" && why != placement.NoTable
-	if use, _ := useOf(definition, sqltext.Mode{}, ""); definition == "" || (t.varies && use == proxy.Prepare) {
+	if use, _ := useOf(definition, mode, ""); definition == "" || (t.varies && use == proxy.Prepare) {
 		t.unsafe = whyView
 	}
 	return t
@@ -191,7 +189,9 @@ func (s *sideSession) keyOfOnlyTable(defaultSchema string, tokens sqltext.Tokens
 // ordersByKey reports whether each function that sees the order of rows sorts them by all columns of a key.
 func ordersByKey(tokens sqltext.Tokens, key []string) bool {
 	for i, token := range tokens {
-		if token.Is("json_arrayagg", "json_objectagg", "st_collect", "any_value") || tokens.Match(i, "group_concat", "(", "distinct") {
+		traits := builtin.Lookup(token.Text, builtin.Newest)
+		cannotSort := traits.Has(builtin.Ordered) && !traits.Has(builtin.Window) && !token.Is("group_concat")
+		if cannotSort || tokens.Match(i, "group_concat", "(", "distinct") {
 			return false
 		}
 		if !token.Is("group_concat", "over") {

@@ -1,0 +1,34 @@
+package statement
+
+import "github.com/phxsql/phxsql/internal/sql/sqltext"
+
+// An UPDATE of a JSON duality view replaces a document. It can therefore insert, update and delete
+// rows in each table of the view, unlike an UPDATE of another view.
+
+// withoutDualityTags removes clauses such as WITH (INSERT, UPDATE) from a view's definition. They
+// only permit changes, but their keywords would make a query of the view look like a write. The
+// second result is true for a JSON duality view.
+func withoutDualityTags(definition string, mode sqltext.Mode) (_ string, duality bool) {
+	t, e := sqltext.Tokenize(definition, mode), sqltext.Editor{Text: definition}
+	for i := range t {
+		if !t.Match(i, "json_duality_object", "(") {
+			continue
+		}
+		duality = true
+		if t.Is(i+2, "with") {
+			e.Replace(t[i+2:t.SkipAny(i+3, "(", ")", ",", "no", "insert", "update", "delete")], " ")
+		}
+	}
+	return e.String(), duality
+}
+
+// dualityTables returns the tables of a JSON duality view. Each of its query blocks has one.
+func dualityTables(definition sqltext.Tokens) (tables []Table) {
+	for i := range definition {
+		if definition.Match(i, "from") {
+			schema, name, _ := definition.QualifiedName(i + 1)
+			tables = append(tables, Table{schema, name})
+		}
+	}
+	return tables
+}
