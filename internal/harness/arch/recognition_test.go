@@ -41,9 +41,6 @@ func TestModeOfClientTextIsNotGuessed(t *testing.T) {
 var semicolonReaders = []string{
 	"internal/sql/fingerprint/fingerprint.go",
 	"internal/sql/fingerprint/syntax.go",
-	"internal/mysql/rowsafety/body.go",
-	"internal/mysql/rowsafety/cycle.go",
-	"internal/mysql/rowsafety/system.go",
 	"internal/proxy/admission/computed.go",
 	"internal/proxy/admission/shown.go",
 	"internal/proxy/admission/systemschema.go",

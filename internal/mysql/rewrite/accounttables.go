@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/phxsql/phxsql/internal/sql/sqltext"
+	"github.com/phxsql/phxsql/internal/sql/syntax"
 )
 
 // Tools such as phpMyAdmin read an account's privileges from a table, and save the account by
@@ -43,40 +44,39 @@ func mayUseAccountTables(text, schema string) bool {
 // query. Dump programs, which use SQL_NO_CACHE, and locking reads get the stored rows. So does a
 // subquery in a select list, because its text is the name of a result column.
 func (r *rewriter) accountQuery(s sqltext.Tokens) {
-	if s.Find(0, "update", "delete") >= 0 || hasThreePartName(s) {
+	named := func(t sqltext.Token) bool {
+		return t.IsName() && (t.Value() == "user" || strings.EqualFold(t.Value(), "user_privileges"))
+	}
+	if !slices.ContainsFunc(s, named) || hasThreePartName(s) {
 		return
 	}
-	schema := r.Schema
-	if slices.ContainsFunc(s, func(t sqltext.Token) bool { return t.Is("with") }) && s.Find(0, "rollup") < 0 {
-		schema = "" // an unqualified name may be that of a common table expression
-	}
-	r.accountClauses(s, schema, maxNesting)
-}
-
-// maxNesting limits the depth of parentheses that accountClauses examines.
-const maxNesting = 64
-
-// accountClauses examines a query, or the content of parentheses. The parameter schema applies to
-// unqualified names.
-func (r *rewriter) accountClauses(s sqltext.Tokens, schema string, depth int) {
-	if depth == 0 || s.At(len(s)-1).Text == ownLimit || s.Find(0, "sql_no_cache", "for", "lock") >= 0 {
+	outline := syntax.Parse(s)
+	if outline.Kind != syntax.Query || outline.Unknown {
 		return
 	}
-	inList, inFrom := false, false
-	for i := 0; i < len(s); i = max(s.SkipParentheses(i), i+1) {
-		switch {
-		case s.Is(i, "(") && !inList:
-			r.accountClauses(s[i+1:max(s.SkipParentheses(i)-1, i+1)], schema, depth-1)
-		case s.Is(i-1, ".", "@"):
-		case s.Is(i, "select", "where", "group", "having", "window", "order", "limit", "into", "union", "except", "intersect"):
-			inList = s.Is(i, "select")
-			inFrom = false
-		case inList && s.Is(i, "from"), inFrom && s.Is(i, ",", "join"):
-			inList = false
-			inFrom = true
-			r.accountTable(s, i+1, schema)
+	stored := map[*syntax.QueryBlock]bool{}
+	for _, b := range outline.Blocks {
+		own := len(b.Locks) > 0 || b.Verb.Find(1, "sql_no_cache") > 0 || b.Limit.At(0).Text == ownLimit
+		if own && b.Position == syntax.Outermost {
+			return
+		}
+		stored[b] = own || stored[b.Parent] || isInList(b) || b.Verb.Is(0, "table")
+	}
+	examined := 0
+	for _, t := range outline.Tables {
+		if !stored[t.Block] && !t.Hinted && examined < maxAccountTables && r.accountTable(t) { // a derived table has no indexes
+			examined++
 		}
 	}
+}
+
+// maxAccountTables limits the account tables that are replaced in a statement. The query block of
+// each one is searched for columns, and blocks can contain each other.
+const maxAccountTables = 64
+
+// isInList reports whether a block is part of its parent's select list.
+func isInList(b *syntax.QueryBlock) bool {
+	return b.Parent != nil && len(b.Parent.List) > 0 && b.Verb[0].From <= b.Parent.List[len(b.Parent.List)-1].From
 }
 
 // hasThreePartName reports whether a statement qualifies a column with a schema, which a derived
@@ -90,33 +90,26 @@ func hasThreePartName(s sqltext.Tokens) bool {
 	return false
 }
 
-// accountTable replaces the table reference that begins at token i, if it names an account table.
-func (r *rewriter) accountTable(s sqltext.Tokens, i int, current string) {
-	schema, name, next := s.QualifiedName(i)
+// accountTable replaces a table if necessary, and reports whether it is an account table.
+func (r *rewriter) accountTable(t syntax.Table) bool {
 	var query string
-	switch schema = cmp.Or(schema, current); {
-	case schema == systemSchema && name == "user":
-		query = shownUsers(s)
-	case strings.EqualFold(schema, "information_schema") && strings.EqualFold(name, "user_privileges"):
+	switch schema := cmp.Or(t.Schema, r.Schema); {
+	case schema == systemSchema && t.Name.Name == "user":
+		query = shownUsers(t.Block.Tokens)
+	case strings.EqualFold(schema, "information_schema") && strings.EqualFold(t.Name.Name, "user_privileges"):
 		query = shownUserPrivileges()
-	}
-	afterAlias := s.Skip(next, "as")
-	if s.At(afterAlias).IsName() && !s.Is(afterAlias, afterTable...) {
-		afterAlias++
-	}
-	if query == "" || s.Is(afterAlias, "use", "force", "ignore", "partition") { // a derived table has no indexes
-		return
+	default:
+		return false
 	}
 	derived := "(" + query + unmerged + ")"
-	if afterAlias == next {
-		derived += " " + sqltext.Name(name)
+	if t.Alias == "" {
+		derived += " " + sqltext.Name(t.Name.Name)
 	}
-	r.replace(s[i:next], derived, ruleShownPrivileges)
+	if query != "" {
+		r.replace(t.Tokens, derived, ruleShownPrivileges)
+	}
+	return true
 }
-
-// afterTable lists the reserved words that can follow a table name in a FROM clause.
-var afterTable = strings.Fields(`cross except force group having ignore inner intersect into join left limit
-	natural on order partition right straight_join union use using where window`)
 
 // shownUsers returns the query that replaces mysql.user in a statement, or "" if the statement reads
 // no column that would change. The query has only the columns that the statement may read, because

@@ -12,7 +12,12 @@ func TestOnlyQueriesOfReplacedPrivilegesAreRewritten(t *testing.T) {
 	for text, want := range map[string]int{
 		"SELECT * FROM mysql.user":                                                 1,
 		"DO 1; USE mysql; select u.* from db, user as u":                           1,
-		"SELECT Reload_priv FROM mysql.user UNION SELECT 1 FROM `mysql`.`user`":    2,
+		"SELECT Reload_priv FROM mysql.user UNION SELECT * FROM `mysql`.`user`":    2,
+		"SELECT Reload_priv FROM mysql.user UNION SELECT user FROM mysql.user":     1,
+		"SELECT * FROM (mysql.user JOIN t)":                                        1,
+		"SELECT * FROM t STRAIGHT_JOIN mysql.user":                                 1,
+		"USE mysql; WITH c AS (SELECT 1) SELECT * FROM user":                       1,
+		"SELECT (WITH c AS (SELECT * FROM mysql.user) SELECT 1 FROM c)":            0,
 		"SELECT 1 FROM t JOIN Information_Schema.User_Privileges p ON 1":           1,
 		"SELECT user, host, COUNT(*) FROM mysql.user":                              0,
 		"SELECT /*!40001 SQL_NO_CACHE */ * FROM mysql.user":                        0,

@@ -5,6 +5,7 @@ import (
 	"strings"
 
 	"github.com/phxsql/phxsql/internal/sql/sqltext"
+	"github.com/phxsql/phxsql/internal/sql/syntax"
 )
 
 // MaxStatements limits the number of statements in a Script.
@@ -23,11 +24,11 @@ type Syntax struct {
 // returns the syntax that applies after all statements have succeeded.
 //
 // Of a query or a DML statement without an inner semicolon, it reads only the first token.
-func Recognize(script *sqltext.Script, text string, syntax Syntax) (after Syntax) {
+func Recognize(script *sqltext.Script, text string, before Syntax) (after Syntax) {
 	*script = sqltext.Script{Text: text, Statements: script.Statements[:0]}
-	r := recognizer{Syntax: syntax, lexer: sqltext.NewLexer(text, syntax.Mode), end: len(strings.TrimRight(text, "; \t\r\n"))}
-	r.modes.sqlModeUnknown = syntax.Doubts&(sqltext.DoubtQuotes|sqltext.DoubtEscapes) != 0
-	r.modes.charsetUnknown = syntax.Doubts&sqltext.DoubtEncoding != 0
+	r := recognizer{Syntax: before, lexer: sqltext.NewLexer(text, before.Mode), end: len(strings.TrimRight(text, "; \t\r\n"))}
+	r.modes.sqlModeUnknown = before.Doubts&(sqltext.DoubtQuotes|sqltext.DoubtEscapes) != 0
+	r.modes.charsetUnknown = before.Doubts&sqltext.DoubtEncoding != 0
 	for from := 0; from < r.end; {
 		s := r.statement(text, from)
 		from = s.To + 1
@@ -66,38 +67,21 @@ func (r *recognizer) statement(text string, from int) sqltext.Statement {
 	switch {
 	case !strings.Contains(text[from:r.end], ";"):
 	case !r.MultiStatements && s.Verb.Is("insert", "replace", "update"): // the semicolon is data, or a syntax error
-	case s.Verb.Is("create", "alter"):
-		s.To = min(r.definitionEnd(s.Verb), r.end)
+	case s.Verb.Is("create", "alter") && s.Head(programHead).DefinesProgram():
+		outline, end := syntax.ReadDefinition(s.Verb, &r.lexer)
+		s.Outline, s.To = outline, min(end, r.end)
 	default:
-		s.To = min(r.semicolon(s.Verb, nil), r.end)
+		t := s.Verb
+		for t.Kind != sqltext.End && t.Text != ";" {
+			t = r.lexer.Next()
+		}
+		s.To = min(t.From, r.end)
 	}
 	return s
 }
 
-// semicolon returns the offset of the first semicolon from token t on, or of the end of the text. It
-// collects the tokens before it, if the second argument is not nil.
-func (r *recognizer) semicolon(t sqltext.Token, into *sqltext.Tokens) int {
-	for ; t.Kind != sqltext.End && t.Text != ";"; t = r.lexer.Next() {
-		if into != nil && len(*into) < maxTokens {
-			*into = append(*into, t)
-		}
-	}
-	return t.From
-}
-
-// definitionEnd is like semicolon, but skips the body of a stored program.
-func (r *recognizer) definitionEnd(verb sqltext.Token) int {
-	var part sqltext.Tokens
-	end := r.semicolon(verb, &part)
-	if !part.DefinesProgram() {
-		return end
-	}
-	for depth := depthChange(part, bodyStart(part)); depth > 0 && end < r.end; depth += depthChange(part, 0) {
-		part = part[:0]
-		end = r.semicolon(r.lexer.Next(), &part)
-	}
-	return end
-}
+// programHead is enough tokens to reach the kind of object in the definition of a stored program.
+const programHead = 16
 
 // follow applies the changes of syntax that a statement makes.
 func (r *recognizer) follow(s *sqltext.Statement) {

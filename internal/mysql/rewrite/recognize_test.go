@@ -23,6 +23,7 @@ func describeScript(script *sqltext.Script) (list []string) {
 
 func TestTextIsSplitInTheModeOfEachStatement(t *testing.T) {
 	const program = "CREATE PROCEDURE p() BEGIN IF a THEN DO 1; END IF; DO CASE WHEN b THEN 2 END; END"
+	const loop = "CREATE PROCEDURE p() BEGIN WHILE (a) DO IF b THEN DO 1; END IF; END WHILE; END"
 	for _, c := range []struct {
 		syntax Syntax
 		text   string
@@ -33,6 +34,7 @@ func TestTextIsSplitInTheModeOfEachStatement(t *testing.T) {
 		{Syntax{}, "DO 1;; DO ';' ; -- ;\n", []string{"DO 1", "DO ';'"}},
 		{Syntax{}, "/*!80000 DO 1; DO 2 */", []string{"/*!80000 DO 1", "DO 2 */"}},
 		{Syntax{}, program + "; DO 3", []string{program, "DO 3"}},
+		{Syntax{}, loop + "; DO 3", []string{loop, "DO 3"}},
 		{Syntax{}, `DO "\""; DO 2`, []string{`DO "\""`, "DO 2"}},
 		{Syntax{Mode: sqltext.Mode{ANSIQuotes: true}}, `DO "\"; DO 2`, []string{`DO "\"`, "DO 2"}},
 		{Syntax{Mode: sqltext.Mode{Encoding: sqltext.GBK}}, "DO '\x81\\'; DO 2", []string{"DO '\x81\\'", "DO 2"}},

@@ -20,7 +20,6 @@ type rewriter struct {
 	lexer         sqltext.Lexer
 	editor        sqltext.Editor
 	warnings      []string
-	depth         int  // nesting depth of compound statements in a stored program
 	prepared      bool // the text is that of a prepared statement
 	accountTables bool // the result of mayUseAccountTables for the text
 }
@@ -32,6 +31,7 @@ type stmt struct {
 	versioned      bool // the statement begins in an executable comment
 	ambiguous      bool // its tokens depend on an unknown sql_mode or character set
 	truncated      bool // Tokens holds only the first maxTokens tokens
+	recognized     sqltext.Statement
 }
 
 func newRewriter(text string, c Context, s Session) rewriter {
@@ -79,7 +79,7 @@ func atEnd(l sqltext.Lexer) bool {
 func (r *rewriter) read(from int) stmt {
 	t := r.lexer.Next()
 	s := stmt{from: from, versioned: r.lexer.InExecutableComment()}
-	recognized := sqltext.Statement{Verb: t, From: from, Rest: r.lexer, Doubts: r.modes.doubts()}
+	s.recognized = sqltext.Statement{Verb: t, From: from, Rest: r.lexer, Doubts: r.modes.doubts()}
 	keep := r.needsTokens(t)
 	if !keep && (!r.MultiStatements || !strings.Contains(r.editor.Text[from:], ";")) {
 		r.lexer, s.to = sqltext.Lexer{}, len(r.editor.Text) // this is the last statement, so there is no need to find its end
@@ -90,19 +90,19 @@ func (r *rewriter) read(from int) stmt {
 			s.Tokens = append(s.Tokens, t)
 		}
 	}
-	s.to, recognized.To = t.From, t.From
-	s.ambiguous = !recognized.Certain()
+	s.to, s.recognized.To = t.From, t.From
+	s.ambiguous = !s.recognized.Certain()
 	return s
 }
 
 func (r *rewriter) needsTokens(verb sqltext.Token) bool {
 	if verb.Is("insert", "replace") {
-		return (r.session.inDump() && r.Schema == systemSchema) || r.depth > 0
+		return r.session.inDump() && r.Schema == systemSchema
 	}
 	if verb.Is("select", "(", "with", "delete", "truncate") && r.accountTables {
 		return true
 	}
-	return r.depth > 0 || verb.Is(rewrittenVerbs...) || verb.Is("drop", "use", "execute")
+	return verb.Is(rewrittenVerbs...) || verb.Is("drop", "use", "execute")
 }
 
 func (r *rewriter) apply(s stmt) {

@@ -1,6 +1,11 @@
 package rewrite
 
-import "github.com/phxsql/phxsql/internal/sql/sqltext"
+import (
+	"slices"
+
+	"github.com/phxsql/phxsql/internal/sql/sqltext"
+	"github.com/phxsql/phxsql/internal/sql/syntax"
+)
 
 // StepKind says how the parts of a Step are executed.
 type StepKind uint8
@@ -22,99 +27,74 @@ type Step struct {
 	Parts  []Step
 }
 
-// maxStepDepth limits the depth of steps. Deeper compound statements are read as simple ones.
-const maxStepDepth = 200
-
-// Steps returns the structure of a stored program's body; see Body. It follows the same keywords as
-// depthChange, and accepts any tokens.
-func Steps(body sqltext.Tokens) (steps []Step) {
-	r := stepReader{s: body}
-	for ; r.i < len(body); r.i++ {
-		steps = append(steps, r.list()...)
-	}
-	return steps
-}
-
-type stepReader struct {
-	s        sqltext.Tokens
-	i, depth int
-}
-
-// list reads statements up to a keyword that ends or divides a compound statement.
-func (r *stepReader) list() (steps []Step) {
-	for r.i < len(r.s) && !r.s.Is(r.i, "end", "else", "elseif", "when", "until") {
-		if r.s.Is(r.i, ";") {
-			r.i++
-		} else {
-			steps = append(steps, r.statement())
+// Steps returns the structure of a stored program's body; see Body. What cannot be read becomes
+// simple steps.
+func Steps(body sqltext.Tokens) []Step {
+	s := syntax.ParseBody(body)
+	steps := []Step{stepsIn(body).statement(s)}
+	if s.Unknown && len(s.Tokens) > 0 {
+		for _, part := range body[indexOf(body, s.Tokens)+len(s.Tokens):].Parts() {
+			steps = append(steps, Step{Tokens: part})
 		}
 	}
 	return steps
 }
 
-func (r *stepReader) statement() (step Step) {
-	r.depth++
-	defer func() { r.depth-- }()
-	s := r.s
-	if s.Is(r.i+1, ":") {
-		step.Label = s[r.i].Lower()
-		r.i += 2
-	}
-	switch {
-	case r.depth > maxStepDepth:
-		return r.rest()
-	case s.Is(r.i, "declare") && s.Match(r.i+2, "handler", "for"):
-		r.i = AfterConditions(s, r.i+4)
-		return Step{Kind: Handler, Parts: []Step{r.statement()}}
-	case s.Is(r.i, "begin"):
-		r.i++
-		step.Kind, step.Parts = Sequence, r.list()
-	case s.Is(r.i, "loop", "repeat"):
-		r.i++
-		step.Kind, step.Parts = Loop, r.list()
-	case s.Is(r.i, "while"):
-		step.Kind, step.Parts = Loop, []Step{r.condition("do")}
-		step.Parts = append(step.Parts, r.list()...)
-	case s.Is(r.i, "if", "case"):
-		step.Kind, step.Parts = Sequence, r.branches()
+// indexOf returns the index at which a nonempty part of the tokens begins.
+func indexOf(all, part sqltext.Tokens) int {
+	i, _ := slices.BinarySearchFunc(all, part[0].From, func(t sqltext.Token, from int) int { return t.From - from })
+	return i
+}
+
+// stepsIn converts the outline of the body that it holds.
+type stepsIn sqltext.Tokens
+
+func (body stepsIn) statement(s *syntax.Statement) Step {
+	switch s.Kind {
+	case syntax.Block:
+		return Step{Kind: Sequence, Label: s.Label, Parts: body.branch(s.Branches[0])}
+	case syntax.Handler:
+		return Step{Kind: Handler, Parts: body.branch(s.Branches[0])}
+	case syntax.Loop:
+		first, second := body.condition(s.Branches[0]), body.branch(s.Branches[0])
+		if s.Begins("repeat") {
+			first, second = second, first
+		}
+		return Step{Kind: Loop, Label: s.Label, Parts: append(first, second...)}
+	case syntax.Conditional:
+		return body.conditional(s.Branches)
 	default:
-		return r.rest()
+		return Step{Tokens: s.Tokens}
 	}
-	if end := r.rest(); end.Tokens.Is(0, "until") {
-		step.Parts = append(step.Parts, end)
-	}
-	return step
 }
 
-// rest reads up to the next semicolon.
-func (r *stepReader) rest() Step {
-	from := min(r.i, len(r.s))
-	r.i = from
-	for r.i < len(r.s) && !r.s.Is(r.i, ";") {
-		r.i++
+func (body stepsIn) branch(b syntax.Branch) (steps []Step) {
+	for _, s := range b.Body {
+		steps = append(steps, body.statement(s))
 	}
-	return Step{Tokens: r.s[from:r.i]}
+	return steps
 }
 
-// condition reads from the keyword that introduces a condition through the one that ends it.
-func (r *stepReader) condition(last string) Step {
-	from := r.i
-	r.i = afterKeyword(r.s, from+1, last)
-	return Step{Tokens: r.s[from:r.i]}
+// condition returns the step for a branch's condition, if it has one. The step includes the keyword
+// before it, so that a variable with a name such as COMMIT does not look like a statement.
+func (body stepsIn) condition(b syntax.Branch) []Step {
+	if len(b.Condition) == 0 {
+		return nil
+	}
+	i := indexOf(sqltext.Tokens(body), b.Condition)
+	return []Step{{Tokens: sqltext.Tokens(body[i-1 : i+len(b.Condition)])}}
 }
 
-// branches reads IF or CASE. It returns all conditions, followed by the choice among the branches.
-func (r *stepReader) branches() (steps []Step) {
-	choice := Step{Kind: Choice}
-	for first := true; first || r.s.Is(r.i, "elseif", "when"); first = false {
-		steps = append(steps, r.condition("then"))
-		choice.Parts = append(choice.Parts, Step{Kind: Sequence, Parts: r.list()})
+// conditional returns all conditions of IF or CASE, followed by the choice among the branches.
+func (body stepsIn) conditional(branches []syntax.Branch) Step {
+	all, choice := Step{Kind: Sequence}, Step{Kind: Choice}
+	for _, b := range branches {
+		all.Parts = append(all.Parts, body.condition(b)...)
+		choice.Parts = append(choice.Parts, Step{Kind: Sequence, Parts: body.branch(b)})
 	}
-	otherwise := Step{Kind: Sequence}
-	if r.s.Is(r.i, "else") {
-		r.i++
-		otherwise.Parts = r.list()
+	if len(branches[len(branches)-1].Condition) > 0 { // there is no ELSE
+		choice.Parts = append(choice.Parts, Step{Kind: Sequence})
 	}
-	choice.Parts = append(choice.Parts, otherwise)
-	return append(steps, choice)
+	all.Parts = append(all.Parts, choice)
+	return all
 }

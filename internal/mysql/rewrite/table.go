@@ -50,7 +50,7 @@ func (r *rewriter) definition(s sqltext.Tokens) {
 // mariaDBTable translates a CREATE TABLE statement of mariadb-dump as an import does, and reports
 // whether the statement needed that.
 func (r *rewriter) mariaDBTable(s stmt) bool {
-	if !s.Match(0, "create", "table") || s.truncated || s.versioned || r.depth > 0 || r.Mode.NoBackslashEscapes || r.Mode.ANSIQuotes {
+	if !s.Match(0, "create", "table") || s.truncated || s.versioned || r.Mode.NoBackslashEscapes || r.Mode.ANSIQuotes {
 		return false
 	}
 	original := r.editor.Text[s.from:s.to]

@@ -5,37 +5,22 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/phxsql/phxsql/internal/mysql/rewrite"
 	"github.com/phxsql/phxsql/internal/sql/ddl"
-	"github.com/phxsql/phxsql/internal/sql/sqltext"
+	"github.com/phxsql/phxsql/internal/sql/syntax"
 )
 
-// MayDefine reports whether a text contains a CREATE, ALTER or RENAME statement. If it returns
-// false, the caller can skip CheckDefinitions. MayDefine does not allocate.
-func MayDefine(text string, mode sqltext.Mode) bool {
-	l, first := sqltext.NewLexer(text, mode), true
-	for t := l.Next(); t.Kind != sqltext.End; t = l.Next() {
-		if first && t.Is("create", "alter", "rename") {
-			return true
-		}
-		first = t.Is(";")
-	}
-	return false
-}
-
-// CheckDefinitions returns the reason to reject the statements of a text, or "" if they are safe.
+// CheckDefinitions returns the reason to reject a sequence of statements, or "" if they are safe.
 // It rejects DDL that would let a BEFORE trigger change the row that fired it, through a foreign
 // key cascade. For example, a BEFORE UPDATE trigger on a child table changes the parent's key, and
 // that change cascades back to the child row. The server would then log the outer UPDATE with a
 // stale before image: the row as it was before the cascade.
-func (s Session) CheckDefinitions(text string) (reason string, err error) {
-	statements := rewrite.Split(sqltext.Tokenize(text, s.Mode))
+func (s Session) CheckDefinitions(statements ...*syntax.Statement) (reason string, err error) {
 	if !slices.ContainsFunc(statements, mayCloseCycle) {
 		return "", nil
 	}
 	c := &catalog{session: s}
 	c.loadTriggers()
-	createsTrigger := func(s sqltext.Tokens) bool { return ddl.Parse(s).Kind == ddl.Trigger }
+	createsTrigger := func(s *syntax.Statement) bool { return s.DDL != nil && s.DDL.Kind == ddl.Trigger }
 	if !slices.ContainsFunc(c.triggers, trigger.runsEarly) && !slices.ContainsFunc(statements, createsTrigger) {
 		return "", c.err
 	}
@@ -177,6 +162,14 @@ func (w *walk) cascade(ch change) {
 // effects returns the changes that the foreign key makes in the child table when the parent table
 // is changed.
 func (k foreignKey) effects(ch change) (effects []change) {
+	if ch.event == updates && ch.column == anyColumn {
+		for _, column := range k.referenced {
+			if column != anyColumn {
+				effects = append(effects, k.effects(change{ch.table, updates, column})...)
+			}
+		}
+		return effects
+	}
 	at := slices.Index(k.referenced, ch.column)
 	rekeyed := ch.event == updates && at >= 0 && at < len(k.columns)
 	switch {

@@ -1,19 +1,23 @@
 package rowsafety
 
 import (
+	"cmp"
 	"slices"
 	"strings"
 
-	"github.com/phxsql/phxsql/internal/mysql/rewrite"
 	"github.com/phxsql/phxsql/internal/sql/ddl"
 	"github.com/phxsql/phxsql/internal/sql/sqltext"
+	"github.com/phxsql/phxsql/internal/sql/syntax"
 )
 
 // mayCloseCycle reports whether a DDL statement could let a trigger change the row that fired it,
 // through a foreign key cascade. The result is true if the statement creates a trigger, a routine,
 // a view or a foreign key action, drops a primary key, or renames a table.
-func mayCloseCycle(s sqltext.Tokens) bool {
-	d := ddl.Parse(s)
+func mayCloseCycle(outline *syntax.Statement) bool {
+	s, d := outline.Tokens, outline.DDL
+	if d == nil {
+		return false
+	}
 	if d.Is(ddl.Create, ddl.Trigger, ddl.Procedure, ddl.Function) || d.Has(ddl.DropPrimaryKey) {
 		return true
 	}
@@ -30,12 +34,13 @@ func mayCloseCycle(s sqltext.Tokens) bool {
 
 // apply simulates a statement: it updates the triggers, routines and keys in c as the statement
 // would change them on the server.
-func (c *catalog) apply(s sqltext.Tokens) {
-	if s.Is(0, "use") {
-		c.session.Schema = s.At(1).Value()
+func (c *catalog) apply(s *syntax.Statement) {
+	c.session.Schema = s.SchemaAfter(c.session.Schema)
+	d := s.DDL
+	if d == nil {
+		return
 	}
-	d := ddl.Parse(s)
-	d.Resolve(c.session.Schema, nil)
+	nameOf := func(n ddl.Name) name { return name{cmp.Or(n.Schema, c.session.Schema), n.Name} }
 	n := nameOf(d.Object())
 	switch {
 	case d.Unknown: // the statement is invalid, or irrelevant to the catalog
@@ -47,21 +52,21 @@ func (c *catalog) apply(s sqltext.Tokens) {
 		} else if !slices.ContainsFunc(c.triggers, named) {
 			table := c.table(nameOf(d.On))
 			n.schema = table.schema
-			c.triggers = append(c.triggers, trigger{n, table, s.Is(d.Next, "before"), s.At(d.Next + 1).Lower(), readBody(rewrite.Body(s), n.schema)})
+			c.triggers = append(c.triggers, trigger{n, table, s.Tokens.Is(d.Next, "before"), s.Tokens.At(d.Next + 1).Lower(), bodyOf(s.Body(), n.schema)})
 		}
 	case d.Kind == ddl.Procedure, d.Kind == ddl.Function:
 		r := (routine{n.ofRoutine(), string(d.Kind)})
 		if d.Verb == ddl.Drop {
 			delete(c.routines, r)
 		} else if d.Verb == ddl.Create && c.routines[r] == nil {
-			c.routines[r] = readBody(rewrite.Body(s), n.schema)
+			c.routines[r] = bodyOf(s.Body(), n.schema)
 		}
 	case d.Is(ddl.Drop, ddl.View):
 		for _, dropped := range d.Objects {
 			delete(c.views, c.table(nameOf(dropped)))
 		}
 	case d.Kind == ddl.View:
-		c.views[c.table(n)] = readView(s.From(s.Find(d.Next, "as")+1), columnList(s, d.Next), c.session.Schema)
+		c.views[c.table(n)] = viewOf(s, c.session.Schema)
 	case d.Temporary:
 	case d.Is(ddl.Drop, ddl.Table):
 		for _, table := range d.Objects {
@@ -74,8 +79,6 @@ func (c *catalog) apply(s sqltext.Tokens) {
 		c.rename(c.table(nameOf(d.Renames[i].Old)), c.table(nameOf(d.Renames[i].New)))
 	}
 }
-
-func nameOf(n ddl.Name) name { return name{n.Schema, n.Name} }
 
 // alterTable applies the clauses of ALTER TABLE, or the definitions of CREATE TABLE.
 func (c *catalog) alterTable(table name, clauses []ddl.Clause) {
@@ -107,7 +110,8 @@ func (c *catalog) alterTable(table name, clauses []ddl.Clause) {
 
 // addForeignKey adds a foreign key to the catalog, given the tokens after REFERENCES.
 func (c *catalog) addForeignKey(child name, columns []string, s sqltext.Tokens) {
-	parent, next := nameAt(s, 0, child.schema)
+	schema, table, next := s.QualifiedName(0)
+	parent := name{cmp.Or(schema, child.schema), table}
 	k := foreignKey{child: child, parent: c.table(parent), columns: columns, referenced: columnList(s, next)}
 	if k.referenced == nil {
 		k.referenced = c.primaryKey(k.parent)

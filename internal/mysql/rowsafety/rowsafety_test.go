@@ -4,7 +4,9 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/phxsql/phxsql/internal/mysql/rewrite"
 	"github.com/phxsql/phxsql/internal/sql/sqltext"
+	"github.com/phxsql/phxsql/internal/sql/syntax"
 )
 
 // FuzzChecks checks that no SQL text causes a panic. The proxy's tests verify the results of this
@@ -28,9 +30,14 @@ func FuzzChecks(f *testing.F) {
 		return nil, nil
 	}}
 	f.Fuzz(func(_ *testing.T, text string) {
-		_, _ = s.CheckDefinitions(text)
+		_, _ = s.CheckDefinitions(outlines(text)...)
 		_ = Summarize(sqltext.Tokenize(text, s.Mode))
 		_ = KeylessWithJSON(sqltext.Tokenize(text, s.Mode))
-		_, _ = s.CheckJoins(text)
+		_, _ = s.CheckJoins(outlines(text)...)
+		_, _ = s.CheckSystemSchema(outlines(text)...)
 	})
+}
+
+func outlines(text string) []*syntax.Statement {
+	return syntax.OfScript(rewrite.ScriptOf(text, sqltext.Mode{}))
 }

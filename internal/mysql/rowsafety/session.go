@@ -5,6 +5,7 @@ import (
 	"strings"
 
 	"github.com/phxsql/phxsql/internal/sql/sqltext"
+	"github.com/phxsql/phxsql/internal/sql/syntax"
 )
 
 // Session is the client session in which the checked statements will run.
@@ -34,24 +35,10 @@ type PreparedText struct {
 // UnknownPart stands for an unknown part of a PreparedText.
 const UnknownPart = "phxsql_unknown"
 
-// PreparesVariable reports whether a statement is PREPARE ... FROM @variable.
-func PreparesVariable(s sqltext.Tokens) bool {
-	return len(s) == 5 && s.Is(0, "prepare") && s.Match(2, "from", "@") && (s[4].IsName() || s[4].Kind == sqltext.String)
-}
-
 // name identifies a table, a trigger or a routine.
 type name struct{ schema, name string }
 
 func (n name) String() string { return n.schema + "." + n.name }
-
-// nameAt reads the object name at token i, and returns it with the index of the next token. An
-// unqualified name gets the given schema.
-func nameAt(s sqltext.Tokens, i int, schema string) (n name, next int) {
-	if n.schema, n.name, next = s.QualifiedName(i); n.schema == "" {
-		n.schema = schema
-	}
-	return n, next
-}
 
 // This package runs its queries in the client's session, whose settings must not abort them or
 // truncate their results. selectClause overrides max_execution_time and sql_big_selects, and
@@ -92,11 +79,11 @@ func (s Session) columns(table name) ([]column, error) {
 
 // definition returns the output of SHOW CREATE TABLE for a table or view. Unlike a query of
 // information_schema, that statement neither begins a transaction nor makes one take its snapshot.
-func (s Session) definition(table name) (sqltext.Tokens, error) {
+func (s Session) definition(table name) (*syntax.Statement, error) {
 	rows, err := s.Query("SHOW CREATE TABLE " + s.Mode.Name(table.schema) + "." + s.Mode.Name(table.name))
 	if len(rows) != 1 || len(rows[0]) < 2 {
 		return nil, err
 	}
 	s.Mode.NoBackslashEscapes = false
-	return sqltext.Tokenize(rows[0][1], s.Mode), nil
+	return syntax.ParseText(rows[0][1], s.Mode), nil
 }

@@ -4,7 +4,9 @@ import (
 	"context"
 
 	objects "github.com/phxsql/phxsql/internal/mysql/catalog"
+	"github.com/phxsql/phxsql/internal/mysql/rewrite"
 	"github.com/phxsql/phxsql/internal/mysql/table"
+	"github.com/phxsql/phxsql/internal/sql/syntax"
 )
 
 // ChangesSystemSchema reports whether an existing view or stored program can change the mysql
@@ -14,6 +16,6 @@ func ChangesSystemSchema(ctx context.Context, q table.Queryer, o objects.Object)
 	s := Session{Schema: o.Schema, Mode: o.Mode(), Query: func(text string) ([][]string, error) {
 		return table.Strings(ctx, q, text)
 	}}
-	refusal, err := s.CheckSystemSchema(o.Text)
+	refusal, err := s.CheckSystemSchema(syntax.OfScript(rewrite.ScriptOf(o.Text, s.Mode))...)
 	return refusal != nil, err
 }

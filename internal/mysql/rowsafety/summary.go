@@ -1,10 +1,9 @@
 package rowsafety
 
 import (
-	"slices"
-
 	"github.com/phxsql/phxsql/internal/mysql/table"
 	"github.com/phxsql/phxsql/internal/sql/sqltext"
+	"github.com/phxsql/phxsql/internal/sql/syntax"
 )
 
 // Summary describes what one statement does itself, without the programs that it runs. A name has
@@ -23,29 +22,28 @@ type Change struct {
 }
 
 // Summarize describes a statement or a condition.
-func Summarize(s sqltext.Tokens) (summary Summary) {
-	b := readBody(s, "")
-	switch {
-	case s.Is(0, "load"):
-		into, _ := nameAt(s, s.Skip(s.Find(0, "into")+1, "table"), "")
-		b.changes = []change{{table: into, event: inserts}}
-		if s.Find(0, "replace") > 0 {
-			b.changes = append(b.changes, change{table: into, event: deletes})
-		}
-	case !s.Is(0, "insert", "replace", "update", "delete", "with"): // the keywords can be privileges or foreign key actions
-		b.changes = nil
+func Summarize(tokens sqltext.Tokens) (summary Summary) {
+	s := syntax.ParseBody(tokens)
+	changed := writtenBy(s)
+	if s.Unknown && s.DDL == nil { // it may be several statements of a body that cannot be read
+		changed = s.MayChange()
 	}
-	for _, c := range b.changes {
-		one := Change{table.Name{Schema: c.table.schema, Name: c.table.name}, c.event}
-		if !slices.Contains(summary.Changes, one) {
-			summary.Changes = append(summary.Changes, one)
-		}
+	for _, c := range changesOf(changed, "") {
+		summary.Changes = append(summary.Changes, Change{table.Name{Schema: c.table.schema, Name: c.table.name}, c.event})
 	}
-	for _, n := range b.calls {
-		if one := (table.Name{Schema: n.schema, Name: n.name}); !slices.Contains(summary.Calls, one) {
-			summary.Calls = append(summary.Calls, one)
-		}
+	for call := range s.MayCall() {
+		n := qualified(call.Name, "").ofRoutine()
+		summary.Calls = append(summary.Calls, table.Name{Schema: n.schema, Name: n.name})
 	}
-	summary.Joins = s.Is(0, "update", "delete", "with") && len(b.tables) > 1
+	summary.Changes, summary.Calls = distinct(summary.Changes), distinct(summary.Calls)
+	summary.Joins = len(changed) > 1
 	return summary
+}
+
+// writtenBy returns the tables that a statement may change if it is a write, and otherwise nothing.
+func writtenBy(s *syntax.Statement) []syntax.Table {
+	if s.IsWrite() || s.Begins("with") { // the verb may follow a WITH clause that cannot be read
+		return s.MayChange()
+	}
+	return nil
 }

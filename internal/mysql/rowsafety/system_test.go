@@ -29,7 +29,10 @@ func TestChangesToTheSystemSchemaAreRecognized(t *testing.T) {
 			"CREATE TRIGGER g BEFORE DELETE ON t FOR EACH ROW DELETE FROM mysql.user WHERE user = OLD.a",
 			"ALTER EVENT e DO TRUNCATE mysql.general_log", "CREATE EVENT mysql.e ON SCHEDULE EVERY 1 DAY DO DELETE FROM user",
 			"CREATE VIEW v AS SELECT user, (SELECT COUNT(*) FROM t) FROM mysql.user", "ALTER VIEW v (a) AS (SELECT 1 FROM (t JOIN mysql.db))",
-			"CREATE VIEW v AS TABLE mysql.gtid_executed",
+			"CREATE VIEW v AS TABLE mysql.gtid_executed", "UPDATE {OJ mysql.user LEFT JOIN t ON 1} SET super_priv = 'Y'",
+			"DELETE u FROM mysql.user PARTITION (p) u", "CREATE VIEW v AS SELECT user FROM {OJ mysql.user LEFT JOIN t ON 1}",
+			"FROBNICATE mysql.user", "UPDATE t FOR PORTION, mysql.db SET a = 1", "CREATE PROCEDURE p() BEGIN FROBNICATE mysql.user; END",
+			"CREATE TABLE c (a INT REFERENCES mysql.db (db), ",
 			"CREATE VIEW v AS SELECT user, (WITH c AS (SELECT 1) SELECT COUNT(*) FROM c) n FROM mysql.user",
 			"CREATE VIEW v AS SELECT user, ((SELECT 1) INTERSECT SELECT COUNT(*) FROM t) n FROM mysql.user",
 			"CREATE PROCEDURE p() BEGIN DECLARE EXIT HANDLER FOR SQLEXCEPTION DROP TABLE mysql.time_zone; END",
@@ -62,7 +65,10 @@ func TestChangesToTheSystemSchemaAreRecognized(t *testing.T) {
 			"CREATE ALGORITHM = TEMPTABLE VIEW v AS SELECT user FROM mysql.user", "CREATE VIEW v AS SELECT COUNT(*) FROM mysql.user",
 			"CREATE VIEW v AS SELECT DISTINCT user FROM mysql.user", "CREATE VIEW v AS SELECT a FROM t WHERE a IN (SELECT user FROM mysql.user)",
 			"CREATE VIEW v AS SELECT ((SELECT 1) + COUNT(*)) FROM mysql.user",
-			"CREATE VIEW v AS (", "PREPARE s FROM @", "CREATE TEMPORARY TABLE", "CREATE VIEW",
+			"CREATE VIEW v AS (", "PREPARE s FROM @", "CREATE TEMPORARY TABLE", "CREATE VIEW", "FROBNICATE t",
+			"USE mysql; LOAD INDEX INTO CACHE db", "USE mysql; CREATE VIEW d.v AS SELECT 1 FROM DUAL", "INSERT INTO t SELECT * FROM mysql.user WHERE",
+			"CREATE VIEW v AS SELECT RANK() OVER () FROM mysql.user", "CREATE VIEW v AS SELECT user FROM mysql.user GROUP BY user",
+			"SET @a = 'please update mysql.user', @s = 'UPDATE t JOIN mysql.user SET t.a = 1 WHERE '; PREPARE s FROM @s",
 		},
 	} {
 		for _, text := range texts {
@@ -72,7 +78,7 @@ func TestChangesToTheSystemSchemaAreRecognized(t *testing.T) {
 			} else if strings.Contains(text, "'DROP TABLE ', @t") {
 				s.Prepared = []PreparedText{{Text: "DROP TABLE " + UnknownPart, Approximate: true}}
 			}
-			refusal, err := s.CheckSystemSchema(text)
+			refusal, err := s.CheckSystemSchema(outlines(text)...)
 			if err != nil || (refusal == nil) != (code == 0) || (refusal != nil && refusal.Code != code) {
 				t.Errorf("%s: %v, %v; want error %d", text, refusal, err, code)
 			}

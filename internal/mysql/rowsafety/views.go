@@ -1,42 +1,28 @@
 package rowsafety
 
 import (
-	"strings"
-
-	"github.com/phxsql/phxsql/internal/sql/sqltext"
+	"github.com/phxsql/phxsql/internal/sql/syntax"
 )
 
 // view describes how a change of a view reaches its tables.
 type view struct {
-	tables []reference
+	tables []name
 	// columns maps the name of a column to that in its table, if they differ. Both are in lowercase.
 	columns map[string]string
 }
 
-// readView describes a view, given its query and the list of its columns, which may be empty.
-func readView(query sqltext.Tokens, names []string, schema string) view {
-	for query.Is(0, "(") {
-		query = query[1:max(query.SkipParentheses(0)-1, 1)]
-	}
-	v := view{columns: map[string]string{}}
-	from := query.Find(0, "from", "table")
-	if from < 0 {
-		return v
-	}
-	v.tables = references(before(query.From(from+1), "where", "order", "window"), schema)
-	for i, item := range query[min(1, from):from].Split(",") {
-		shown := item.At(len(item) - 1)
-		source := shown
-		if item.Is(len(item)-2, "as") {
-			source = item.At(len(item) - 3)
-		} else if item.At(len(item) - 2).IsName() {
-			source = item.At(len(item) - 2)
+// viewOf describes a view, given its definition or its query.
+func viewOf(s *syntax.Statement, schema string) view {
+	v := view{columns: s.ColumnSources()}
+	for _, t := range s.Tables {
+		if t.Block != nil && t.Block == s.Main {
+			v.tables = append(v.tables, qualified(t.Name, schema))
 		}
-		own := strings.ToLower(shown.Value())
-		if i < len(names) {
-			own = names[i]
+	}
+	if s.Unknown {
+		for _, n := range s.MayName() {
+			v.tables = append(v.tables, qualified(n, schema))
 		}
-		v.columns[own] = strings.ToLower(source.Value())
 	}
 	return v
 }
@@ -45,7 +31,7 @@ func (c *catalog) loadViews() {
 	c.views = map[name]view{}
 	for _, r := range c.list("FROM information_schema.VIEWS WHERE TABLE_SCHEMA <> 'sys' AND IS_UPDATABLE = 'YES'",
 		"TABLE_SCHEMA", "TABLE_NAME", "VIEW_DEFINITION") {
-		c.views[name{r[0], r[1]}] = readView(sqltext.Tokenize(r[2], c.session.Mode), nil, r[0])
+		c.views[name{r[0], r[1]}] = viewOf(syntax.ParseText(r[2], c.session.Mode), r[0])
 	}
 }
 
@@ -63,11 +49,11 @@ func (c *catalog) throughViews(changes []change) (found []change) {
 		if !isView {
 			found = append(found, ch)
 		}
-		if source, renamed := v.columns[ch.column]; renamed {
+		if source, renamed := v.columns[ch.column]; renamed && ch.column != anyColumn {
 			ch.column = source
 		}
-		for _, r := range v.tables {
-			pending = append(pending, change{r.table, ch.event, ch.column})
+		for _, table := range v.tables {
+			pending = append(pending, change{table, ch.event, ch.column})
 		}
 	}
 	return found

@@ -1,6 +1,7 @@
 package systemschema
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"strings"
@@ -8,7 +9,7 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/rewrite"
 	"github.com/phxsql/phxsql/internal/mysql/wire"
 	"github.com/phxsql/phxsql/internal/sql/ddl"
-	"github.com/phxsql/phxsql/internal/sql/sqltext"
+	"github.com/phxsql/phxsql/internal/sql/syntax"
 )
 
 // Name is the name of MySQL's system schema.
@@ -59,38 +60,38 @@ func isName(schema string) bool { return strings.EqualFold(schema, Name) }
 // Table maintenance statements, temporary tables and scheduled events do not count, because they
 // change neither privileges nor anything that the node uses. The server itself refuses triggers in
 // the schema.
-func Definitions(s sqltext.Tokens, current string) (changes []Change) {
-	d := ddl.Parse(s)
-	d.Resolve(current, nil)
+func Definitions(s *syntax.Statement, current string) (changes []Change) {
+	d := s.DDL
 	switch {
-	case !slices.Contains([]ddl.Verb{ddl.Create, ddl.Alter, ddl.Drop, ddl.Rename, ddl.Truncate}, d.Verb),
+	case d == nil, !slices.Contains([]ddl.Verb{ddl.Create, ddl.Alter, ddl.Drop, ddl.Rename, ddl.Truncate}, d.Verb),
 		d.Temporary, d.Kind == ddl.Event, d.Kind == ddl.Trigger, d.Is(ddl.Create, ddl.Database):
 		return nil
-	case d.Is(ddl.Create, ddl.Function) && s.Is(d.Next, "returns"): // RETURNS directly after the name means a loadable function
+	case s.LoadsFunction():
 		return []Change{{Command: "CREATE FUNCTION", Schema: Name, Hint: "use a stored function instead of a loadable function"}}
 	}
-	command, tables := strings.ToUpper(string(d.Verb)), d.Tables()
+	command := strings.ToUpper(string(d.Verb))
 	add := func(command, schema, table string) {
 		if isName(schema) {
 			changes = append(changes, Change{Command: command, Schema: schema, Table: table})
 		}
 	}
-	for _, t := range tables {
-		add(command, t.Schema, t.Name)
+	for _, t := range s.Tables {
+		switch {
+		case t.Role == syntax.Defines:
+			add(command, cmp.Or(t.Schema, current), t.Name.Name)
+		case t.Role == syntax.Refers && len(d.Clauses) > 0: // not the source of LIKE
+			add("REFERENCES", t.Schema, t.Name.Name)
+		}
 	}
-	if len(tables) == 0 {
-		add(command, d.Object().Schema, "")
+	if len(d.Objects) > 0 && len(d.Tables()) == 0 {
+		add(command, cmp.Or(d.Object().Schema, current), "")
 	}
 	if d.Unknown {
 		add(command, current, "")
 	}
-	for i := range s {
-		schema, table, _ := s.QualifiedName(i + 1)
-		switch {
-		case d.Unknown:
-			add(command, schema, table)
-		case d.Kind == ddl.Table && s.Match(i, "references"): // an unqualified parent table is in the child table's schema
-			add("REFERENCES", schema, table)
+	if d.Unknown || (s.Unknown && len(d.Clauses) > 0 && s.Source == nil) { // the unread part can have more tables
+		for _, n := range s.MayName() {
+			add(command, n.Schema, n.Name)
 		}
 	}
 	return changes

@@ -7,6 +7,7 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/rewrite"
 	"github.com/phxsql/phxsql/internal/mysql/wire"
 	"github.com/phxsql/phxsql/internal/sql/sqltext"
+	"github.com/phxsql/phxsql/internal/sql/syntax"
 )
 
 const (
@@ -43,7 +44,7 @@ func Explain(e *wire.Error, statements sqltext.Tokens, current string) *wire.Err
 	if e.Code == wire.CodePrivilegeNeeded && strings.Contains(e.Message, " the FILE privilege") {
 		return explained("FILE", outfileHint)
 	}
-	all := rewrite.Split(statements)
+	all := syntax.ParseAll(statements)
 	if e.Code == wire.CodePrivilegeNeeded && strings.Contains(e.Message, " GRANT OPTION ") && slices.ContainsFunc(all, namesEquivalent) {
 		return withHint(e, grantOptionHint)
 	}
@@ -55,7 +56,7 @@ func Explain(e *wire.Error, statements sqltext.Tokens, current string) *wire.Err
 		return e
 	}
 	for _, s := range all {
-		if infile := s.Find(0, "infile"); s.Is(0, "load") && infile > 0 && !s.Is(infile-1, "local") {
+		if s.LoadsServerFile() {
 			return explained("FILE", loadHint)
 		}
 		withheld := Withheld(s, current)
@@ -69,11 +70,11 @@ func Explain(e *wire.Error, statements sqltext.Tokens, current string) *wire.Err
 	return e
 }
 
-func namesEquivalent(s sqltext.Tokens) bool {
-	return s.Is(0, "grant", "revoke") && rewrite.NamesEquivalent(s)
+func namesEquivalent(s *syntax.Statement) bool {
+	return (s.Begins("grant") || s.Begins("revoke")) && rewrite.NamesEquivalent(s.Tokens)
 }
 
-func runsOtherText(s sqltext.Tokens) bool { return s.Is(0, "call", "execute") }
+func runsOtherText(s *syntax.Statement) bool { return s.Kind == syntax.Call || s.Begins("execute") }
 
 func withHint(e *wire.Error, hint string) *wire.Error {
 	return &wire.Error{Code: e.Code, State: e.State, Message: "phxsql: " + e.Message + " (hint: " + hint + ")"}

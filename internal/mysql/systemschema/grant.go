@@ -2,11 +2,10 @@ package systemschema
 
 import (
 	"slices"
-	"strings"
 
 	"github.com/phxsql/phxsql/internal/mysql/rewrite"
 	"github.com/phxsql/phxsql/internal/mysql/wire"
-	"github.com/phxsql/phxsql/internal/sql/sqltext"
+	"github.com/phxsql/phxsql/internal/sql/syntax"
 )
 
 // grantable lists the global privileges that clients may grant.
@@ -40,21 +39,9 @@ func (p Privilege) denial(hint string) string {
 //
 // The check is needed because MySQL lets an account with UPDATE on the mysql schema grant any
 // dynamic privilege, even one that the account does not have.
-func Withheld(s sqltext.Tokens, current string) (withheld []Privilege) {
-	if !s.Is(0, "grant") {
-		return nil
-	}
-	on := s.Find(1, "on")
-	level := s.Skip(on+1, "table")
-	if on < 0 || !s.Is(level, "*") || (!s.Is(level+1, ".") && current != "") {
-		return nil
-	}
-	for _, item := range s[1:on].Split(",") {
-		var words []string
-		for i := 0; item.At(i).IsName() || item.At(i).Kind == sqltext.String; i++ { // a column list can follow
-			words = append(words, strings.ToUpper(item[i].Value()))
-		}
-		if name := strings.Join(words, " "); name != "" && !slices.Contains(grantable, name) {
+func Withheld(s *syntax.Statement, current string) (withheld []Privilege) {
+	for _, name := range s.GlobalGrants(current) {
+		if !slices.Contains(grantable, name) {
 			withheld = append(withheld, Privilege(name))
 		}
 	}

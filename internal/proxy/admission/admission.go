@@ -4,6 +4,7 @@
 package admission
 
 import (
+	"github.com/phxsql/phxsql/internal/mysql/rewrite"
 	"github.com/phxsql/phxsql/internal/proxy/state"
 	"github.com/phxsql/phxsql/internal/sql/sqltext"
 )
@@ -18,16 +19,16 @@ func Check(c *state.Command, script *sqltext.Script, conn state.Conn, programs s
 	if err != nil {
 		return err
 	}
-	if err := protectSystemSchema(c, conn, programs, prepared); err != nil {
+	if err := protectSystemSchema(c, script, conn, programs, prepared); err != nil {
 		return err
 	}
 	if err := refuseMisreadName(c); err != nil {
 		return err
 	}
-	if err := checkRowSafety(c, conn); err != nil {
+	if err := checkRowSafety(c, script, conn); err != nil {
 		return err
 	}
-	if err := refuseUnreplicable(c, conn); err != nil {
+	if err := refuseUnreplicable(c, script, conn); err != nil {
 		return err
 	}
 	if err := refuseComputed(c, conn, prepared); err != nil {
@@ -37,6 +38,15 @@ func Check(c *state.Command, script *sqltext.Script, conn state.Conn, programs s
 		return err
 	}
 	return refuseUneditedGrants(c, conn)
+}
+
+// scriptOf returns the statements of the command's text. They are normally those of the client's
+// script, whose outlines all stages share.
+func scriptOf(c *state.Command, sent *sqltext.Script) *sqltext.Script {
+	if sent.Text == c.Text {
+		return sent
+	}
+	return rewrite.ScriptOf(c.Text, c.Mode)
 }
 
 // Replaced is the error that Check returns if the caller must dispatch Payload in place of the command.

@@ -16,6 +16,7 @@ import (
 	"github.com/phxsql/phxsql/internal/sql/builtin"
 	"github.com/phxsql/phxsql/internal/sql/charset"
 	"github.com/phxsql/phxsql/internal/sql/sqltext"
+	"github.com/phxsql/phxsql/internal/sql/syntax"
 )
 
 // PREPARE s FROM @q hides its text from the proxy. This file finds the text before the query runs. It follows
@@ -38,6 +39,8 @@ var unknownValue = prediction{expression: "'" + rowsafety.UnknownPart + "'"}
 // predictor follows the user variables through the statements of a query.
 type predictor struct {
 	assigned map[string]prediction // by the name in lowercase
+	// recent lists the variables that have been assigned since the last call of disturb.
+	recent []string
 	// disturbed is set once a statement may have changed variables unnoticed.
 	disturbed bool
 	// settingsChanged is set once a statement may have changed how expressions are evaluated.
@@ -55,14 +58,14 @@ type computedPrepare struct {
 // predictPrepares returns the statements of a script that prepare the value of a variable.
 func predictPrepares(script *sqltext.Script) (found []computedPrepare) {
 	last := len(script.Statements) - 1
-	for last >= 0 && !rowsafety.PreparesVariable(script.Statements[last].Head(6)) {
+	for last >= 0 && !preparesVariable(&script.Statements[last]) {
 		last--
 	}
 	p := predictor{assigned: map[string]prediction{}}
 	for i := range last + 1 {
 		s := &script.Statements[i]
 		t := s.Head(maxExpression)
-		if rowsafety.PreparesVariable(t) {
+		if preparesVariable(s) {
 			found = append(found, computedPrepare{prediction: p.variable(t[4]), statement: s, source: t[3:]})
 			continue
 		}
@@ -70,6 +73,15 @@ func predictPrepares(script *sqltext.Script) (found []computedPrepare) {
 		p.follow(t)
 	}
 	return found
+}
+
+// preparesVariable reports whether a statement is PREPARE ... FROM @variable.
+func preparesVariable(s *sqltext.Statement) bool {
+	if !s.Verb.Is("prepare") {
+		return false
+	}
+	p, _ := syntax.Parse(s.Head(6)).Preparation() // one token more than that form has
+	return p.Variable != ""
 }
 
 // follow records the assignments of a statement.
@@ -102,7 +114,7 @@ func (p *predictor) set(assignments []sqltext.Tokens) {
 		}
 		values[a[1].Lower()] = p.value(a[3:])
 	}
-	maps.Copy(p.assigned, values)
+	p.assign(values)
 	if !certain {
 		p.disturb()
 	}
@@ -117,15 +129,20 @@ func (p *predictor) selectInto(t sqltext.Tokens, into int) {
 			values[target.At(1).Lower()] = p.value(columns[i])
 		}
 	}
-	maps.Copy(p.assigned, values)
+	p.assign(values)
 	p.disturb()
 }
 
+func (p *predictor) assign(values map[string]prediction) {
+	maps.Copy(p.assigned, values)
+	p.recent = slices.AppendSeq(p.recent, maps.Keys(values))
+}
+
 func (p *predictor) disturb() {
-	p.disturbed = true
-	for name, value := range p.assigned {
-		p.assigned[name] = prediction{expression: value.expression}
+	for _, name := range p.recent {
+		p.assigned[name] = prediction{expression: p.assigned[name].expression}
 	}
+	p.disturbed, p.recent = true, nil
 }
 
 func (p *predictor) variable(name sqltext.Token) prediction {

@@ -9,8 +9,8 @@ import (
 
 	"github.com/phxsql/phxsql/internal/proxy/state"
 	"github.com/phxsql/phxsql/internal/sql/charset"
-	"github.com/phxsql/phxsql/internal/sql/ddl"
 	"github.com/phxsql/phxsql/internal/sql/sqltext"
+	"github.com/phxsql/phxsql/internal/sql/syntax"
 )
 
 const createThenInsert = "use CREATE TABLE, then INSERT ... SELECT"
@@ -18,23 +18,21 @@ const createThenInsert = "use CREATE TABLE, then INSERT ... SELECT"
 // checkCreateTableSelect refuses a CREATE TABLE ... SELECT that would not replicate exactly. Instead of the
 // original statement, the server logs the output of SHOW CREATE TABLE. That output describes some
 // columns inexactly, and omits the table options if sql_mode is ANSI.
-func (r *review) checkCreateTableSelect(t sqltext.Tokens, d ddl.Statement) error {
-	schema, at := d.Object().Schema, d.Next
-	options := t.From(t.SkipParentheses(at))
-	if t.Is(at, "(") && t.Is(at+1, "select", "table", "with", "(") {
-		options = t.From(at)
-	}
-	// Check only statements that contain a query. A query has the keyword SELECT or TABLE, or the
-	// keyword ROW as in VALUES ROW(...).
-	if !slices.ContainsFunc(options, func(one sqltext.Token) bool { return one.Is("select", "table", "row") }) {
+func (r *review) checkCreateTableSelect(create *syntax.Statement) error {
+	t, schema := create.Tokens, create.DDL.Object().Schema
+	if create.Source == nil && (!create.Unknown || !slices.ContainsFunc(t.From(create.DDL.Next), beginsQuery)) {
 		return nil
 	}
-	if err := r.checkColumns(t.From(at)[:len(t.From(at))-len(options)], options); err != nil {
+	if err := r.checkColumns(create); err != nil {
 		return err
 	}
-	options = options[:slices.IndexFunc(options, func(one sqltext.Token) bool {
-		return one.Is("select", "table", "row", "values", "partition", "ignore", "replace", "as", "with", "(")
-	})]
+	options := t.From(create.DDL.Next)
+	if len(create.DDL.Clauses) > 0 {
+		options = options.From(options.SkipParentheses(0))
+	}
+	options = options[:max(0, slices.IndexFunc(options, func(one sqltext.Token) bool {
+		return beginsQuery(one) || one.Is("partition", "ignore", "replace", "as", "with", "(")
+	}))]
 	if len(options) == 0 {
 		return nil
 	}
@@ -52,20 +50,29 @@ func (r *review) checkCreateTableSelect(t sqltext.Tokens, d ddl.Statement) error
 	return state.Unsupported("the table options of CREATE TABLE ... SELECT are not replicated in the SQL mode ANSI", createThenInsert)
 }
 
+func beginsQuery(t sqltext.Token) bool { return t.Is("select", "table", "values") }
+
 // checkColumns refuses a CREATE TABLE ... SELECT whose columns would not replicate exactly. It
 // checks both the explicit column definitions and the tables that the query names. A FLOAT default
 // that is copied from another table needs no check, because the master rounds it to the same six
 // digits that it writes to the binary log.
-func (r *review) checkColumns(columns, query sqltext.Tokens) error {
+func (r *review) checkColumns(create *syntax.Statement) error {
 	refuse := func(what string) error {
 		return state.Unsupported("CREATE TABLE ... SELECT does not replicate "+what, createThenInsert)
 	}
-	for _, c := range columnsOf(columns) {
+	realIsDouble := false
+	for _, clause := range create.DDL.Clauses {
+		c := clause.Definition
 		what := inexactPart(c, r.mode())
 		if what == inexactFloat && c.Is(1, "real") {
-			if values, err := r.Values(r.sqlMode()); err != nil {
-				return err
-			} else if values != nil && !r.realIsFloat(values[0]) {
+			if !realIsDouble {
+				values, err := r.Values(r.sqlMode())
+				if err != nil {
+					return err
+				}
+				realIsDouble = values != nil && !r.realIsFloat(values[0])
+			}
+			if realIsDouble {
 				continue
 			}
 		}
@@ -73,7 +80,7 @@ func (r *review) checkColumns(columns, query sqltext.Tokens) error {
 			return refuse(what)
 		}
 	}
-	column, err := r.wideSource(query)
+	column, err := r.wideSource(create)
 	if column == "" {
 		return err
 	}
@@ -143,11 +150,19 @@ func hasExpression(column sqltext.Tokens) bool {
 	return false
 }
 
+// likeSource returns the table that a CREATE TABLE ... LIKE copies.
+func likeSource(create *syntax.Statement) (source syntax.Name, ok bool) {
+	if t := create.Tokens; len(create.Tables) < 2 || !t.Is(t.Skip(create.DDL.Next, "("), "like") {
+		return source, false
+	}
+	return create.Tables[1].Name, true
+}
+
 // checkCreateTableLike refuses a CREATE TABLE ... LIKE that would not replicate exactly. This can happen if
 // the source table is temporary. The server then logs the output of SHOW CREATE TABLE instead of
 // the statement. Followers parse that output with the client's sql_mode and character set, which
 // can change its meaning.
-func (r *review) checkCreateTableLike(source sqltext.Tokens) error {
+func (r *review) checkCreateTableLike(source syntax.Name) error {
 	values, err := r.Values(r.sqlMode(), "@@character_set_client")
 	if values == nil {
 		return err
@@ -163,9 +178,8 @@ func (r *review) checkCreateTableLike(source sqltext.Tokens) error {
 		return state.Unsupported("CREATE TABLE ... LIKE of a temporary table does not replicate "+wideMembers+", which "+column+" may have",
 			"specify the definition explicitly")
 	}
-	_, table, _ := source.QualifiedName(0)
-	for _, t := range r.temporaries[table] { // the table does not exist yet
-		definition += t.Text
+	if planned := r.temporaries[source.Name]; planned != nil { // the table does not exist yet
+		definition += planned.Tokens.From(planned.DDL.Next).Join()
 	}
 	if err != nil || definition == "" {
 		return err

@@ -10,6 +10,7 @@ import (
 	"github.com/phxsql/phxsql/internal/proxy/statement"
 	"github.com/phxsql/phxsql/internal/sql/charset"
 	"github.com/phxsql/phxsql/internal/sql/sqltext"
+	"github.com/phxsql/phxsql/internal/sql/syntax"
 )
 
 // SHOW CREATE TABLE and information_schema show each 4-byte ("wide") character in a member of an ENUM or
@@ -42,17 +43,19 @@ func definesWideMember(column sqltext.Tokens, mode sqltext.Mode) bool {
 	})
 }
 
-// wideSource returns the name of an ENUM or SET column that the query may copy, and that has a
+// wideSource returns the name of an ENUM or SET column that a CREATE TABLE may copy, and that has a
 // member with a 4-byte character. It returns "" if there is no such column.
-func (r *review) wideSource(query sqltext.Tokens) (column string, err error) {
+func (r *review) wideSource(create *syntax.Statement) (column string, err error) {
+	sources := sourcesOf(create)
+	if len(sources) == 0 {
+		return "", nil
+	}
 	var names []string
-	for _, t := range query {
-		switch {
-		case !t.IsName():
-		case r.program != nil && utf8.ValidString(t.Text): // the program's character set is not the session's
-			names = append(names, fmt.Sprintf("_utf8mb4 X'%x'", t.Value()))
-		default:
-			names = append(names, r.c.SessionMode().Text(t.Value()))
+	for _, source := range sources {
+		if r.program != nil && utf8.ValidString(source.Name) { // the program's character set is not the session's
+			names = append(names, fmt.Sprintf("_utf8mb4 X'%x'", source.Name))
+		} else {
+			names = append(names, r.c.SessionMode().Text(source.Name))
 		}
 	}
 	slices.Sort(names)
@@ -65,10 +68,11 @@ func (r *review) wideSource(query sqltext.Tokens) (column string, err error) {
 	if err := state.UnlessRefused(err); err != nil {
 		return "", err
 	}
-	for _, source := range tableNames(query) { // information_schema omits temporary tables
+	copied := copiedBy(create)
+	for _, source := range sources { // information_schema omits temporary tables
 		definition, err := r.temporaryDefinition(source)
 		if err == nil {
-			column, err = r.wideTemporary(source, definition, func(column sqltext.Token) bool { return mayCopy(query, column) })
+			column, err = r.wideTemporary(source, definition, copied)
 		}
 		if column != "" || err != nil {
 			return column, err
@@ -77,48 +81,46 @@ func (r *review) wideSource(query sqltext.Tokens) (column string, err error) {
 	return "", nil
 }
 
-// tableNames returns the names in a query that may refer to tables, without duplicates.
-func tableNames(query sqltext.Tokens) (names []sqltext.Tokens) {
-	seen, begun := map[string]bool{}, false
-	for i := range query {
-		begun = begun || query.Is(i, "from", "table", "like")
-		if !begun || !query.Is(i, "from", "table", "like", "join", "straight_join", "oj", ",", "(") || !query.At(i+1).IsName() {
-			continue
-		}
-		if name := nameText(query[i+1:]); !seen[name] {
-			seen[name], names = true, append(names, query[i+1:])
-		}
+// sourcesOf returns the tables that a CREATE TABLE may read or copy, without duplicates.
+func sourcesOf(create *syntax.Statement) []syntax.Name {
+	var names []syntax.Name
+	for t := range create.AllTables(syntax.Reads) {
+		names = append(names, t.Name)
 	}
-	return names
+	if source, ok := likeSource(create); ok {
+		names = append(names, source)
+	}
+	if create.Unknown {
+		names = create.MayName()
+	}
+	seen := map[string]bool{}
+	return slices.DeleteFunc(names, func(n syntax.Name) bool {
+		repeated := seen[n.Text()]
+		seen[n.Text()] = true
+		return repeated
+	})
 }
 
-// nameText returns the qualified name at the start of the tokens, as the client wrote it.
-func nameText(t sqltext.Tokens) string {
-	_, _, end := t.QualifiedName(0)
-	var name strings.Builder
-	for _, part := range t[:end] {
-		name.WriteString(part.Text)
-	}
-	return name.String()
-}
-
-// mayCopy reports whether a query may select a column: it names the column, or selects all columns.
-func mayCopy(query sqltext.Tokens, column sqltext.Token) bool {
+// copiedBy returns a function that reports whether a CREATE TABLE may copy a column: it names the
+// column, or takes all columns.
+func copiedBy(create *syntax.Statement) func(column sqltext.Token) bool {
+	query, all := create.Source, create.Source == nil || create.Unknown
+	// statement.NameOf treats all non-ASCII names as equal. Two spellings of the same non-ASCII name
+	// can differ in case and character set.
+	named := map[statement.Name]bool{}
 	for i, t := range query {
-		all := t.Is("table") || (t.Is("*") && query.Is(i+1, "from", ",")) || (t.Is("like") && i <= 1)
-		// Compare the names with statement.NameOf, which treats all non-ASCII names as equal. Two
-		// spellings of the same non-ASCII name can differ in case and character set.
-		if all || (t.IsName() && statement.NameOf(t.Value()) == statement.NameOf(column.Value())) {
-			return true
+		all = all || t.Is("table") || (t.Is("*") && query.Is(i+1, "from", ","))
+		if t.IsName() {
+			named[statement.NameOf(t.Value())] = true
 		}
 	}
-	return false
+	return func(column sqltext.Token) bool { return all || named[statement.NameOf(column.Value())] }
 }
 
-// temporaryDefinition returns the output of SHOW CREATE TABLE for the name at the start of the tokens, or
-// "" if that is not an existing temporary table.
-func (r *review) temporaryDefinition(source sqltext.Tokens) (string, error) {
-	rows, err := r.Query("SHOW CREATE TABLE " + nameText(source))
+// temporaryDefinition returns the output of SHOW CREATE TABLE for a table, or "" if that is not an
+// existing temporary table.
+func (r *review) temporaryDefinition(source syntax.Name) (string, error) {
+	rows, err := r.Query("SHOW CREATE TABLE " + source.Text())
 	if len(rows) != 1 || len(rows[0]) != 2 || !strings.HasPrefix(rows[0][1], "CREATE TEMPORARY") {
 		return "", state.UnlessRefused(err)
 	}
@@ -130,11 +132,11 @@ func (r *review) temporaryDefinition(source sqltext.Tokens) (string, error) {
 // "copied" selects the columns to search, and "definition" is the table's SHOW CREATE TABLE output.
 // If an earlier statement of the same multi-statement command creates the table, wideTemporary
 // examines that CREATE statement instead of the definition.
-func (r *review) wideTemporary(source sqltext.Tokens, definition string, copied func(column sqltext.Token) bool) (string, error) {
-	_, table, _ := source.QualifiedName(0)
+func (r *review) wideTemporary(source syntax.Name, definition string, copied func(column sqltext.Token) bool) (string, error) {
+	table := source.Name
 	if planned, ok := r.temporaries[table]; ok {
-		for _, c := range columnsOf(planned) {
-			if definesWideMember(c, r.mode()) && copied(c[0]) {
+		for _, clause := range planned.DDL.Clauses {
+			if c := clause.Definition; definesWideMember(c, r.mode()) && copied(c[0]) {
 				return c[0].Value(), nil
 			}
 		}
@@ -154,7 +156,7 @@ func (r *review) wideTemporary(source sqltext.Tokens, definition string, copied 
 			SELECT 1, t.%s FROM (SELECT 1) d LEFT JOIN %s t ON FALSE
 			UNION ALL SELECT 0, n FROM phxsql_members, (VALUES %s) j (n) WHERE seed)
 			%s CAST(CONVERT(v USING utf8mb4) AS BINARY) FROM phxsql_members WHERE NOT seed LIMIT 65535`,
-			sqltext.Name(c[0].Value()), nameText(source), strings.Join(numbers, ", "), state.SelectClause))
+			sqltext.Name(c[0].Value()), source.Text(), strings.Join(numbers, ", "), state.SelectClause))
 		if err := state.UnlessRefused(err); err != nil {
 			return "", err
 		}

@@ -14,6 +14,7 @@ import (
 	"github.com/phxsql/phxsql/internal/proxy/statement"
 	"github.com/phxsql/phxsql/internal/sql/ddl"
 	"github.com/phxsql/phxsql/internal/sql/sqltext"
+	"github.com/phxsql/phxsql/internal/sql/syntax"
 )
 
 // A procedure is judged when it is called, because only then are its arguments and tables known,
@@ -104,7 +105,7 @@ func (r *review) indirect(s *programs.Statement) error {
 		return inProgram(err, s)
 	}
 	checked := rowsafety.Session{Schema: cmp.Or(s.Schema, r.c.Schema), Mode: s.Mode, Query: r.Query, Warn: r.c.AddNotice}
-	reason, err := checked.CheckDefinitions(s.Join())
+	reason, err := checked.CheckDefinitions(syntax.Parse(s.Tokens))
 	if reason != "" {
 		return inProgram(unsafeRows(reason), s)
 	}

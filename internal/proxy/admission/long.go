@@ -9,6 +9,7 @@ import (
 	"github.com/phxsql/phxsql/internal/proxy/state"
 	"github.com/phxsql/phxsql/internal/proxy/statement"
 	"github.com/phxsql/phxsql/internal/sql/sqltext"
+	"github.com/phxsql/phxsql/internal/sql/syntax"
 )
 
 // errLongText refuses a text that continues in another packet.
@@ -40,7 +41,6 @@ func CheckLong(c *state.Command, head *sqltext.Script, conn state.Conn, answers 
 }
 
 func checkLongStatement(c *state.Command, s *sqltext.Statement, schema string, conn state.Conn, answers func(*sqltext.Script) bool) error {
-	const insertHead = 32 // enough for the name of the table
 	limit := maxLongTokens
 	if s.Verb.Is("insert", "replace") {
 		limit = insertHead
@@ -50,7 +50,7 @@ func checkLongStatement(c *state.Command, s *sqltext.Statement, schema string, c
 	script := rewrite.ScriptOf(text, s.Mode())
 	_, warnings := rewrite.Prepared(text, s.Mode())
 	_, numbers := rewrite.NumberingOf(text, s.Mode())
-	if len(warnings) > 0 || numbers || answers(script) || statement.ParseGlobal(script) != nil || rowsafety.PreparesVariable(t) {
+	if len(warnings) > 0 || numbers || answers(script) || statement.ParseGlobal(script) != nil || preparesVariable(s) {
 		return errLongText
 	}
 	r := review{c: c, Inspection: c.Inspect(conn)}
@@ -59,7 +59,7 @@ func checkLongStatement(c *state.Command, s *sqltext.Statement, schema string, c
 		err = r.statement(t.Parts()[0])
 	}
 	checked := rowsafety.Session{Schema: schema, Mode: s.Mode(), Query: r.Query, Dynamic: s.Verb.Is("call")}
-	refusal, failure := checked.CheckSystemSchema(text)
+	refusal, failure := checked.CheckSystemSchema(syntax.Parse(t))
 	if err := cmp.Or(state.UnlessRefused(failure), r.Restore(), err); err != nil || refusal == nil {
 		return err
 	}

@@ -5,13 +5,13 @@ import (
 	"sort"
 	"strings"
 
-	"github.com/phxsql/phxsql/internal/mysql/rewrite"
 	"github.com/phxsql/phxsql/internal/mysql/rowsafety"
 	"github.com/phxsql/phxsql/internal/mysql/systemschema"
 	"github.com/phxsql/phxsql/internal/mysql/wire"
 	"github.com/phxsql/phxsql/internal/proxy/state"
 	"github.com/phxsql/phxsql/internal/proxy/statement"
 	"github.com/phxsql/phxsql/internal/sql/sqltext"
+	"github.com/phxsql/phxsql/internal/sql/syntax"
 )
 
 var systemSchema = statement.NameOf(systemschema.Name)
@@ -19,33 +19,34 @@ var systemSchema = statement.NameOf(systemschema.Name)
 // protectSystemSchema returns a *wire.Error if the command's text shows that it changes the mysql
 // schema. Without this check, the master would refuse the change only at commit, and would have to
 // restart its server to roll the change back.
-func protectSystemSchema(c *state.Command, conn state.Conn, programs state.Programs, prepared []rowsafety.PreparedText) error {
+func protectSystemSchema(c *state.Command, script *sqltext.Script, conn state.Conn, programs state.Programs, prepared []rowsafety.PreparedText) error {
 	calls := c.Analysis.Has(statement.Call) && (mentionsSystemChange(c.Text) || c.Indirect(programs)&statement.RunsDynamicSQL != 0)
 	if !calls && len(prepared) == 0 && !mayChangeSystemSchema(c) {
 		return nil
 	}
-	text := c.Text
-	if g := statement.ParseGlobal(rewrite.ScriptOf(text, c.Mode)); g != nil && g.Component { // it changes a setting, and never reaches the server
+	script = scriptOf(c, script)
+	if g := statement.ParseGlobal(script); g != nil && g.Component { // it changes a setting, and never reaches the server
 		return nil
 	}
-	if c.Analysis.Kind() == statement.Insert { // check only the beginning, which names the table; the list of rows can be long
-		const enough = 32
-		if head := sqltext.Head(text, c.Mode, enough); len(head) == enough {
-			text = text[:head[enough-1].To()]
-		}
-	}
+	statements := outlinesOf(script)
 	in := c.Inspect(conn)
 	checked := rowsafety.Session{Schema: c.Schema, Mode: c.Mode, Query: in.Query, Dynamic: calls, Prepared: prepared}
-	refusal, err := checked.CheckSystemSchema(text)
+	refusal, err := checked.CheckSystemSchema(statements...)
 	if refusal != nil && calls && c.AwaitIndirect(programs)&statement.RunsDynamicSQL == 0 { // the routine does not execute its arguments as SQL
 		checked.Dynamic = false
-		refusal, err = checked.CheckSystemSchema(text)
+		refusal, err = checked.CheckSystemSchema(statements...)
 	}
-	allowed := 0
+	first, allowed := 0, 0
 	if refusal != nil && err == nil && c.Code() == wire.ComQuery && c.MultiStatements() {
-		allowed, refusal, err = allowedPrefix(text, c.Mode, checked.CheckSystemSchema)
+		if first, refusal, err = firstRefused(statements, checked); first > 0 {
+			allowed = script.Statements[first].From
+		}
 	}
-	if refusal != nil && err == nil {
+	switch {
+	case refusal == nil || err != nil:
+	case statements[first].Unknown && !statements[first].IsWrite():
+		refusal, err = preferSyntaxError(&in, script, first, refusal)
+	default:
 		refusal, err = preferServerError(c, &in, allowed, refusal)
 	}
 	if err := state.UnlessRefused(err); err != nil {
@@ -58,6 +59,37 @@ func protectSystemSchema(c *state.Command, conn state.Conn, programs state.Progr
 		return &Replaced{c.FailingAfter(allowed, refusal)}
 	}
 	return refusal
+}
+
+// insertHead is enough tokens to reach the table of an INSERT, whose list of rows can be long.
+const insertHead = 32
+
+// outlinesOf returns the outlines of a script. Of a single INSERT, it reads only the beginning.
+func outlinesOf(script *sqltext.Script) []*syntax.Statement {
+	if s := script.Only(); s != nil && s.Verb.Is("insert", "replace") {
+		return []*syntax.Statement{syntax.Parse(s.Head(insertHead))}
+	}
+	return syntax.OfScript(script)
+}
+
+// preferSyntaxError is like preferServerError, for a statement that the proxy cannot read. If the
+// server cannot read it either, the client gets that error. Several statements are not sent, because
+// the end of the unreadable one is uncertain.
+func preferSyntaxError(in *state.Inspection, script *sqltext.Script, i int, refusal *wire.Error) (*wire.Error, error) {
+	text := script.Text
+	if len(script.Statements) > 1 {
+		text = script.Statements[i].Text()
+	}
+	if len(text) >= wire.MaxPayload/2 {
+		return refusal, nil
+	}
+	switch own, err := in.TryPrepare(text); {
+	case own == nil || own.Code != wire.CodeSyntax:
+		return refusal, err
+	case len(script.Statements) > 1:
+		return own, nil
+	}
+	return nil, nil // no refusal
 }
 
 // preferServerError chooses the error for a statement that the proxy is about to refuse. The
@@ -96,25 +128,15 @@ func preferServerError(c *state.Command, in *state.Inspection, offset int, refus
 	return refusal, nil
 }
 
-// allowedPrefix finds the first statement in a text that is refused by the given check function. It
-// returns the length of the text before that statement, and the error from the check. The caller
-// must already know that the check refuses the text as a whole.
-func allowedPrefix(text string, mode sqltext.Mode, check func(string) (*wire.Error, error)) (length int, refusal *wire.Error, err error) {
-	var ends []int // the offset after each statement and its semicolon
-	statements := rewrite.ScriptOf(text, mode).Statements
-	for i := 1; i < len(statements); i++ {
-		ends = append(ends, statements[i].From)
-	}
-	ends = append(ends, len(text))
-	first := sort.Search(len(ends)-1, func(i int) bool {
-		refused, failed := check(text[:ends[i]])
+// firstRefused returns the index of the first statement that is refused, with its error. The caller
+// must already know that the statements are refused as a whole.
+func firstRefused(statements []*syntax.Statement, s rowsafety.Session) (first int, refusal *wire.Error, err error) {
+	first = sort.Search(len(statements)-1, func(i int) bool {
+		refused, failed := s.CheckSystemSchema(statements[:i+1]...)
 		return refused != nil || failed != nil
 	})
-	refusal, err = check(text[:ends[first]])
-	if first > 0 {
-		length = ends[first-1]
-	}
-	return length, refusal, err
+	refusal, err = s.CheckSystemSchema(statements[:first+1]...)
+	return first, refusal, err
 }
 
 // mayChangeSystemSchema reports whether the command might change the mysql schema. It is a cheap

@@ -10,6 +10,7 @@ import (
 	"github.com/phxsql/phxsql/internal/proxy/state"
 	"github.com/phxsql/phxsql/internal/proxy/statement"
 	"github.com/phxsql/phxsql/internal/sql/sqltext"
+	"github.com/phxsql/phxsql/internal/sql/syntax"
 )
 
 // replaceTemporaryLike keeps CREATE TEMPORARY TABLE ... LIKE working in a cluster that encrypts its tables. MySQL copies the
@@ -121,15 +122,19 @@ func onlyStatement(text string, mode sqltext.Mode) sqltext.Tokens {
 
 // create returns the replacement for a statement, or "".
 func (r *likeReplacer) create(t sqltext.Tokens) (string, error) {
-	head, source, ok := rewrite.TemporaryLike(t)
-	if _, name, _ := source.QualifiedName(0); !ok || r.temporary[strings.ToLower(name)] {
+	head, _, ok := rewrite.TemporaryLike(t)
+	if !ok {
 		return "", nil
 	}
-	rows, err := r.Query("SHOW CREATE TABLE " + nameText(source))
+	source, ok := likeSource(syntax.Parse(t))
+	if !ok || r.temporary[strings.ToLower(source.Name)] {
+		return "", nil
+	}
+	rows, err := r.Query("SHOW CREATE TABLE " + source.Text())
 	if len(rows) != 1 || len(rows[0]) != 2 || !strings.Contains(rows[0][1], "ENCRYPTION='Y'") {
 		return "", state.UnlessRefused(err)
 	}
-	if _, err := r.Query("SELECT * FROM " + nameText(source) + " LIMIT 0"); err != nil { // LIKE needs the SELECT privilege, but SHOW accepts any
+	if _, err := r.Query("SELECT * FROM " + source.Text() + " LIMIT 0"); err != nil { // LIKE needs the SELECT privilege, but SHOW accepts any
 		return "", state.UnlessRefused(err)
 	}
 	values, err := r.Values("@@character_set_client LIKE 'utf8%' AND COALESCE(@@character_set_results, 'utf8') LIKE 'utf8%' "+
@@ -139,7 +144,7 @@ func (r *likeReplacer) create(t sqltext.Tokens) (string, error) {
 	}
 	shown := rewrite.ShownTable{Text: rows[0][1], Mode: r.c.SessionMode(), UTF8: values[0] == "1", ExplicitDefaults: values[1] == "1"}
 	shown.FloatDefault = func(column string) string {
-		exact, failure := r.Query(table.DefaultQuery("DEFAULT("+column+") + 0e0", column, nameText(source)))
+		exact, failure := r.Query(table.DefaultQuery("DEFAULT("+column+") + 0e0", column, source.Text()))
 		err = cmp.Or(err, state.UnlessRefused(failure))
 		if len(exact) != 1 {
 			return ""

@@ -7,7 +7,6 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/phxsql/phxsql/internal/mysql/rewrite"
 	"github.com/phxsql/phxsql/internal/mysql/wire"
 	"github.com/phxsql/phxsql/internal/proxy/programs"
 	"github.com/phxsql/phxsql/internal/proxy/state"
@@ -16,6 +15,7 @@ import (
 	"github.com/phxsql/phxsql/internal/sql/charset"
 	"github.com/phxsql/phxsql/internal/sql/ddl"
 	"github.com/phxsql/phxsql/internal/sql/sqltext"
+	"github.com/phxsql/phxsql/internal/sql/syntax"
 )
 
 // review checks whether the statements of a command can be replicated. It tracks the session
@@ -29,8 +29,8 @@ type review struct {
 	assigned  []string // system variables that earlier statements of the command assign
 	redefined []string // prepared statements that earlier statements of the command redefine
 	// temporaries holds the temporary tables that earlier statements of the command create. The key
-	// is a table's name, and the value is the rest of its CREATE statement.
-	temporaries map[string]sqltext.Tokens
+	// is a table's name, and the value is its CREATE statement.
+	temporaries map[string]*syntax.Statement
 
 	program     *programs.Body // the stored program that has the current statement, or nil
 	programMode sqltext.Mode
@@ -43,7 +43,7 @@ var errIgnoresStopwords = state.Unsupported(ignoreStopwords+" is not replicated,
 
 // refuseUnreplicable returns a *wire.Error if the command contains a statement that cannot be
 // replicated. The master would accept such a statement, but the followers would stop or diverge.
-func refuseUnreplicable(c *state.Command, conn state.Conn) error {
+func refuseUnreplicable(c *state.Command, script *sqltext.Script, conn state.Conn) error {
 	r := review{c: c, Inspection: c.Inspect(conn)}
 	var err error
 	if c.Code() == wire.ComStmtExecute && c.Analysis.Has(statement.Other, statement.RenameTable, statement.CreateTemporary, statement.Compound) {
@@ -53,7 +53,7 @@ func refuseUnreplicable(c *state.Command, conn state.Conn) error {
 		err = r.statements(c.Analysis)
 	}
 	if err == nil && c.Analysis.Has(statement.Compound) {
-		err = r.unanalyzed()
+		err = r.unanalyzed(scriptOf(c, script))
 	}
 	return cmp.Or(r.Restore(), err)
 }
@@ -92,14 +92,14 @@ func (r *review) samePreparation(p *state.Preparation) error {
 
 // unanalyzed checks the DDL that the analysis has summarized as a compound statement. That happens after a
 // stored program, or after a change of sql_mode or the character set.
-func (r *review) unanalyzed() error {
+func (r *review) unanalyzed(script *sqltext.Script) error {
 	analyzed := -1 // the offset of the last statement whose tokens the analysis has
 	for i := range r.c.Analysis.Statements {
 		if t := r.c.Analysis.Statements[i].Tokens; len(t) > 0 {
 			analyzed = t[0].From
 		}
 	}
-	for _, s := range rewrite.ScriptOf(r.c.Text, r.c.Mode).Statements {
+	for _, s := range script.Statements {
 		if s.Verb.From <= analyzed || !s.Verb.Is(reviewedVerbs...) {
 			continue
 		}
@@ -166,14 +166,15 @@ func (r *review) statement(t sqltext.Tokens) error {
 		return checkAddedColumns(d.Clauses)
 	case d.Is(ddl.Create, ddl.Table) && d.Temporary:
 		if r.temporaries == nil {
-			r.temporaries = map[string]sqltext.Tokens{}
+			r.temporaries = map[string]*syntax.Statement{}
 		}
-		r.temporaries[d.Object().Name] = t.From(d.Next)
+		r.temporaries[d.Object().Name] = syntax.Parse(t)
 	case d.Is(ddl.Create, ddl.Table):
-		if at := t.Skip(d.Next, "("); t.Is(at, "like") {
-			return r.checkCreateTableLike(t.From(at + 1))
+		create := syntax.Parse(t)
+		if source, ok := likeSource(create); ok {
+			return r.checkCreateTableLike(source)
 		}
-		return r.checkCreateTableSelect(t, d)
+		return r.checkCreateTableSelect(create)
 	case d.Kind == ddl.Event:
 		return checkSchedule(t)
 	case d.Kind == ddl.Account:

@@ -68,6 +68,8 @@ func TestPatternMatchesWholeStatementOrPrefix(t *testing.T) {
 		{"INSERT t VALUES (DEFAULT, 1), (DEFAULT, 2)", "INSERT t VALUES (DEFAULT, 1), (7, DEFAULT), (DEFAULT, TRUE)", true},
 		{"INSERT t VALUES (1, NOW()), (2, NOW()), (3, NOW())", "INSERT t VALUES (1, NOW()), (2, NOW())", true},
 		{"INSERT t VALUES ROW(1, 2), ROW(1, 2)", "INSERT t VALUES ROW(1, 2), ROW(1, 2), ROW(1, 2), ROW(1, 2)", true},
+		{`SELECT 1 FROM t, "u"`, "SELECT 1 FROM t, u", true},
+		{`PREPARE s FROM "DO 1"`, "PREPARE s FROM 'DO 2'", true},
 		{`SELECT "a" FROM "t" WHERE "b" = 1`, "SELECT a FROM t WHERE b = 2", true},
 		{`SELECT a FROM t WHERE b = "x" AND c IN ("y", "z")`, "SELECT a FROM t WHERE b = 2 AND c IN (3)", true},
 		{"SELECT a%s, b % s FROM t WHERE c LIKE '%s'", "SELECT a % s, b%s FROM t WHERE c LIKE ':x'", true},

@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/phxsql/phxsql/internal/sql/sqltext"
+	"github.com/phxsql/phxsql/internal/sql/syntax"
 )
 
 // This file examines a text that an operator has copied from a listing, a log or a program. It does not
@@ -16,6 +17,10 @@ var errShortened = errors.New(`the statement is shortened with "…"; give its d
 
 // guessMode decides whether the double quotes of a text enclose names or strings.
 func guessMode(text string) (sqltext.Mode, error) {
+	ansi := sqltext.Mode{ANSIQuotes: true}
+	if quotesObject(syntax.ParseText(text, ansi)) {
+		return ansi, nil
+	}
 	tokens := sqltext.Tokenize(text, sqltext.Mode{})
 	depth, doubtful := 0, ""
 	for i, t := range tokens {
@@ -24,10 +29,10 @@ func guessMode(text string) (sqltext.Mode, error) {
 			depth++
 		case t.Is(")"):
 			depth--
-		case t.Kind != sqltext.String || t.Text[0] != '"':
-		case tokens.Is(i-1, "from", "join", "into", "update", "table", "call", ".") && (depth == 0 || !tokens.Is(i-1, "from")), tokens.Is(i+1, "."):
-			return sqltext.Mode{ANSIQuotes: true}, nil
-		case tokens.Is(i-1, "select", "distinct", "from", "where", "on", "by", "set", "having", "or", "not"),
+		case t.Kind != sqltext.String || t.Text[0] != '"', tokens.Match(i-3, "prepare"):
+		case tokens.Is(i-1, "."), tokens.Is(i+1, "."):
+			return ansi, nil
+		case tokens.Is(i-1, "select", "distinct", "from", "into", "where", "on", "by", "set", "having", "or", "not"),
 			tokens.Is(i-1, "and") && !tokens.Is(i-3, "between"),
 			tokens.Is(i-1, ",") && depth == 0,
 			tokens.Is(i-1, "(") && !tokens.Is(i-2, "in", "values", "value", ","):
@@ -38,6 +43,17 @@ func guessMode(text string) (sqltext.Mode, error) {
 		return sqltext.Mode{}, fmt.Errorf("%.40s can be a name or a string; write names in backticks, and strings in single quotes", doubtful)
 	}
 	return sqltext.Mode{}, nil
+}
+
+// quotesObject reports whether a statement has the name of a table or a routine in double quotes.
+func quotesObject(s *syntax.Statement) (quotes bool) {
+	for t := range s.AllTables(syntax.AnyRole) {
+		quotes = quotes || strings.HasPrefix(t.Text(), `"`)
+	}
+	for c := range s.AllCalls() {
+		quotes = quotes || strings.HasPrefix(c.Text(), `"`)
+	}
+	return quotes
 }
 
 // verbs are the tokens with which a statement can begin.

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/phxsql/phxsql/internal/sql/ddl"
 	"github.com/phxsql/phxsql/internal/sql/sqltext"
 )
 
@@ -47,7 +48,7 @@ func (s *Statement) Preparation() (p Preparation, ok bool) {
 	}
 	p.Name = t.At(1).Lower()
 	switch {
-	case t.At(3).Kind == sqltext.String:
+	case len(t) == 4 && t[3].Kind == sqltext.String:
 		p.Text = t[3].Value()
 	case len(t) == 5 && t.Match(2, "from", "@") && (t[4].IsName() || t[4].Kind == sqltext.String):
 		p.Variable = t[4].Lower()
@@ -59,6 +60,11 @@ func (s *Statement) Preparation() (p Preparation, ok bool) {
 func (s *Statement) LoadsServerFile() bool {
 	infile := s.Tokens.Find(0, "infile")
 	return s.Kind == Load && infile > 0 && !s.Tokens.Is(infile-1, "local")
+}
+
+// LoadsFunction reports whether the statement creates a loadable function, which has no parameters.
+func (s *Statement) LoadsFunction() bool {
+	return s.DDL != nil && s.DDL.Is(ddl.Create, ddl.Function) && s.Tokens.Is(s.DDL.Next, "returns")
 }
 
 // GlobalGrants returns, in uppercase, the privileges that a GRANT gives at the global level. The

@@ -111,6 +111,15 @@ type Name struct {
 	Tokens       sqltext.Tokens // as written
 }
 
+// Text returns the name as it is written, with its quotes, but without white space and comments.
+func (n Name) Text() string {
+	var text strings.Builder
+	for _, t := range n.Tokens {
+		text.WriteString(t.Text)
+	}
+	return text.String()
+}
+
 // Table is one mention of a table.
 type Table struct {
 	Name

@@ -33,13 +33,22 @@ func Of(s *sqltext.Statement) *Statement {
 	return outline
 }
 
+// OfScript returns the outlines of all statements of a script; see Of.
+func OfScript(script *sqltext.Script) []*Statement {
+	outlines := make([]*Statement, len(script.Statements))
+	for i := range outlines {
+		outlines[i] = Of(&script.Statements[i])
+	}
+	return outlines
+}
+
 // ReadDefinition returns the outline of a stored program's definition, whose end only the parser
 // can find. The lexer must stand after the given verb. It is advanced past the final semicolon,
 // whose offset is returned, or to the end of the text.
 func ReadDefinition(verb sqltext.Token, rest *sqltext.Lexer) (s *Statement, end int) {
 	// Further statements can follow, so read a growing prefix, which keeps the total cost linear.
 	ahead, tokens := *rest, sqltext.Tokens{verb}
-	for n := 256; ; n *= 4 {
+	for n := 32; ; n *= 4 {
 		more := ahead.Take(n)
 		tokens = append(tokens, more...)
 		if s = Parse(tokens); len(s.Tokens) < len(tokens) || len(more) < n {

@@ -4,6 +4,8 @@ import (
 	"cmp"
 	"slices"
 	"strings"
+
+	"github.com/phxsql/phxsql/internal/sql/sqltext"
 )
 
 // insert reads an INSERT or a REPLACE.
@@ -180,6 +182,24 @@ func (p *parser) deleteTargets() (targets []Name) {
 		targets = append(targets, n)
 	}
 	return targets
+}
+
+// SoleTarget returns the table of the most common writes, "UPDATE t [alias] SET" and "DELETE FROM t
+// [alias] WHERE", without allocating an outline. The name lacks its schema. For any other statement,
+// ok is false.
+func SoleTarget(s *sqltext.Statement) (table string, ok bool) {
+	rest := s.Rest
+	if !s.Verb.Is("update") && (!s.Verb.Is("delete") || !rest.Next().Is("from")) {
+		return "", false
+	}
+	name, next := rest.Next(), rest.Next()
+	if next.Is(".") {
+		name, next = rest.Next(), rest.Next()
+	}
+	if next.IsName() && !next.Is("set", "where") {
+		next = rest.Next()
+	}
+	return name.Value(), name.IsName() && !name.Is("low_priority", "ignore") && next.Is("set", "where")
 }
 
 // load reads LOAD DATA or LOAD XML after these words.

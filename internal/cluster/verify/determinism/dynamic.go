@@ -5,9 +5,9 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/phxsql/phxsql/internal/mysql/rowsafety"
 	"github.com/phxsql/phxsql/internal/proxy"
 	"github.com/phxsql/phxsql/internal/sql/sqltext"
+	"github.com/phxsql/phxsql/internal/sql/syntax"
 )
 
 // Both PREPARE and EXECUTE open the tables of a prepared statement. If one of those tables depends
@@ -32,14 +32,11 @@ type dynamicStatement struct {
 }
 
 func readDynamic(t sqltext.Tokens) dynamicStatement {
-	d := dynamicStatement{name: t.At(1).Lower(), prepares: t.Is(0, "prepare")}
-	if k := t.At(3); d.prepares && len(t) == 4 && k.Kind == sqltext.String {
-		d.text = k.Value()
+	if !t.Is(0, "prepare") {
+		return dynamicStatement{name: t.At(1).Lower()}
 	}
-	if rowsafety.PreparesVariable(t) {
-		d.variable = t[4].Lower()
-	}
-	return d
+	p, _ := syntax.Parse(t).Preparation()
+	return dynamicStatement{name: p.Name, prepares: true, text: p.Text, variable: p.Variable}
 }
 
 // notePrepared records the SQL text of each PREPARE statement in a command, under the statement's

@@ -16,6 +16,7 @@ import (
 	"github.com/phxsql/phxsql/internal/proxy/programs"
 	"github.com/phxsql/phxsql/internal/sql/charset"
 	"github.com/phxsql/phxsql/internal/sql/sqltext"
+	"github.com/phxsql/phxsql/internal/sql/syntax"
 )
 
 // This file applies the rules for rows to everything that a command may run; see
@@ -114,29 +115,35 @@ func (m *Master) needsExamination(script *sqltext.Script, index *programs.Index)
 	return false
 }
 
-// searchedTables returns the names that may be those of the tables of an UPDATE or DELETE.
+// searchedTables returns the names of the tables that an UPDATE or DELETE may change.
 func searchedTables(s *sqltext.Statement) iter.Seq[string] {
 	return func(yield func(string) bool) {
 		if !s.Verb.Is("update", "delete", "with") {
 			return
 		}
-		var previous sqltext.Token
-		begun := false
-		for t := range s.All() {
-			switch {
-			case !begun:
-				begun = t.Is("update", "delete")
-			case t.Is("set", "where", "order", "limit") && !previous.Is("."):
-				return
-			case t.IsName() && !t.Is("from") && previous.Is(beforeTable...) && !yield(t.Value()):
+		if name, ok := syntax.SoleTarget(s); ok {
+			yield(name)
+			return
+		}
+		if s.Verb.Is("with") && !hasWriteVerb(s) { // a query is not parsed
+			return
+		}
+		for _, t := range syntax.Of(s).MayChange() {
+			if !yield(t.Name.Name) {
 				return
 			}
-			previous = t
 		}
 	}
 }
 
-var beforeTable = []string{"update", "from", "join", "straight_join", "using", "low_priority", "ignore", ",", ".", "("}
+func hasWriteVerb(s *sqltext.Statement) bool {
+	for t := range s.All() {
+		if t.Is("update", "delete") {
+			return true
+		}
+	}
+	return false
+}
 
 // examine applies the rules for rows to a command. It returns the statements that the command may
 // run, or nil if it did not have to find them. The result done is nil, or must be called when the
@@ -266,7 +273,7 @@ func (x *examination) checkJoin(s *programs.Statement) error {
 func (m *Master) unsafeJoin(ctx context.Context, s *programs.Statement, schema string) (reason string, err error) {
 	const maxKey = 16 << 10
 	check := func() (string, error) {
-		reason, err := m.dictionary(ctx, schema, s.Mode).CheckJoins(s.Join())
+		reason, err := m.dictionary(ctx, schema, s.Mode).CheckJoins(syntax.Parse(s.Tokens))
 		if wire.IsServerError(err) { // the statement fails too, or uses a temporary table
 			err = nil
 		}

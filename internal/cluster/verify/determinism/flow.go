@@ -15,6 +15,7 @@ import (
 	"github.com/phxsql/phxsql/internal/proxy/programs"
 	"github.com/phxsql/phxsql/internal/sql/ddl"
 	"github.com/phxsql/phxsql/internal/sql/sqltext"
+	"github.com/phxsql/phxsql/internal/sql/syntax"
 )
 
 // This file follows programs.Variables through everything that a command may run, and enforces two
@@ -344,7 +345,7 @@ func (f *flow) rows(step *programs.Step, s sessionState) states {
 func (f *flow) assignedValues(s *programs.Statement, in states) map[int]string {
 	values := map[int]string{}
 	for _, a := range s.Assignments {
-		value, known := f.evaluate(s, a.Value, in)
+		value, known := f.evaluate(s, a, in)
 		i := variableOf(a.Target)
 		switch {
 		case i >= 0 && known && value == globalValue && i == zone:
@@ -370,18 +371,16 @@ func keyOfSaved(s *programs.Statement, name string) savedKey {
 	return savedKey{s.Program, name}
 }
 
-// evaluate returns the value of a literal, of a variable that has the same value in all states, or
-// of a copy of one.
-func (f *flow) evaluate(s *programs.Statement, t sqltext.Tokens, in states) (value string, known bool) {
+// evaluate returns the assigned value if it is a literal, a variable that has the same value in all
+// states, or a copy of one.
+func (f *flow) evaluate(s *programs.Statement, a programs.Assignment, in states) (value string, known bool) {
+	t := a.Value
 	last := t.At(len(t) - 1)
 	switch i := variableOf("@@" + last.Lower()); {
 	case len(t) == 1 && (last.Is("default") || last.Kind == sqltext.Number || last.Kind == sqltext.String):
 		// The branches of a condition can assign different literals to a variable, so only a system
 		// variable keeps one.
-		assignsSystem := slices.ContainsFunc(s.Assignments, func(a programs.Assignment) bool {
-			return len(a.Value) == 1 && a.Value[0].From == last.From && variableOf(a.Target) >= 0
-		})
-		return last.Lower(), assignsSystem && !programs.IsUnknown(last.Text)
+		return last.Lower(), variableOf(a.Target) >= 0 && !programs.IsUnknown(last.Text)
 	case len(t) == 1:
 		value, known = f.saved[keyOfSaved(s, last.Lower())]
 	case len(t) == 2 && t.Is(0, "@"):
@@ -562,10 +561,9 @@ func dependentOf(s *programs.Statement, names map[string]string) string {
 		_, _, next := t.QualifiedName(1)
 		t = t.From(next)
 	}
-	for i := range t {
-		if programs.IsUnknown(t[i].Text) && t[i].IsName() && (i == 0 || t.Is(i-1, "into", "table", "call", "update", "from", "join", ".")) {
-			return slices.Min(slices.Collect(maps.Values(names)))
-		}
+	computed := func(n syntax.Name) bool { return programs.IsUnknown(n.Schema + n.Name) }
+	if programs.IsUnknown(s.Text) && slices.ContainsFunc(syntax.Parse(s.Tokens).MayName(), computed) {
+		return slices.Min(slices.Collect(maps.Values(names)))
 	}
 	if s.Schema == "" {
 		names = inAnySchema(names)

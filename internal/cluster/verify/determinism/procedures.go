@@ -8,6 +8,7 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/sqladmin"
 	"github.com/phxsql/phxsql/internal/proxy"
 	"github.com/phxsql/phxsql/internal/sql/sqltext"
+	"github.com/phxsql/phxsql/internal/sql/syntax"
 )
 
 // procedure is a stored procedure that may execute DDL: itself, as dynamic SQL, or through a CALL.
@@ -30,32 +31,24 @@ func proceduresOf(bodies []sqladmin.ObjectText) procedures {
 	for _, body := range append(slices.Clip(bodies), executeArgument) {
 		name := strings.ToLower(body.Name)
 		all[name] = append(all[name], procedure{
-			ObjectText: body, calls: calledIn(sqltext.Tokenize(body.Text, storedMode(body.Text))),
+			ObjectText: body, calls: calledIn(storedOutline(body.Text)),
 			alters: containsAny(body.Text, "alter"), numbers: mentionsNumbering(body.Text), dynamic: containsAny(body.Text, "execute"),
 		})
 	}
 	return all
 }
 
-// calledIn returns the names that follow CALL anywhere in the tokens, also within strings, in lowercase.
-func calledIn(t sqltext.Tokens) (names []string) {
-	for i, k := range t {
-		if _, name, _ := t.QualifiedName(i + 1); name != "" && t.Match(i, "call") {
-			names = append(names, strings.ToLower(name))
-		} else if isQuoted(k) {
-			names = append(names, quotedCalls(k)...)
+// calledIn returns, in lowercase, the procedures that a statement may call, also in dynamic SQL.
+func calledIn(s *syntax.Statement) (names []string) {
+	isCall := func(text string) bool { return sqltext.Head(text, storedMode(text), 1).Is(0, "call") }
+	for s := range withQuoted(s, isCall) {
+		for call := range s.MayCall() {
+			if call.Procedure {
+				names = append(names, strings.ToLower(call.Name.Name))
+			}
 		}
 	}
 	return names
-}
-
-// quotedCalls is like calledIn, for a string that begins with CALL.
-func quotedCalls(literal sqltext.Token) []string {
-	text := literal.Value()
-	if !sqltext.Head(text, storedMode(text), 1).Is(0, "call") {
-		return nil
-	}
-	return calledIn(sqltext.Tokenize(text, storedMode(text)))
 }
 
 // reachable returns the named procedures, and all that they call directly or indirectly.
@@ -95,7 +88,7 @@ func (m *Master) called(ctx context.Context, session *proxy.GuardedSession, s sc
 	}
 	names := slices.Clone(s.calls)
 	for _, text := range session.Definitions {
-		names = append(names, calledIn(sqltext.Tokenize(text, storedMode(text)))...)
+		names = append(names, calledIn(storedOutline(text))...)
 	}
 	return all.reachable(names), nil
 }

@@ -83,9 +83,8 @@ func (m *Master) partsThatMayRun(ctx context.Context, c *proxy.GuardedCommand, s
 		return nil, err
 	}
 	for _, procedure := range called {
-		for _, p := range partsOf(stored(procedure.Text)) {
-			p.Tokens = p.From(max(0, p.Find(0, "create", "alter", "grant", "rename"))) // BEGIN or a condition can precede it
-			parts = append(parts, p)
+		for _, t := range simpleStatements(storedOutline(procedure.Text)) {
+			parts = append(parts, part{Tokens: t, mode: storedMode(procedure.Text)})
 		}
 	}
 	if !runsDynamicSQL(called) && !slices.ContainsFunc(parts, func(p part) bool { return p.Is(0, "prepare") }) {

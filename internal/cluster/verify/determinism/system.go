@@ -14,7 +14,7 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/table"
 	"github.com/phxsql/phxsql/internal/mysql/wire"
 	"github.com/phxsql/phxsql/internal/replication/relay/tail"
-	"github.com/phxsql/phxsql/internal/sql/sqltext"
+	"github.com/phxsql/phxsql/internal/sql/syntax"
 )
 
 // systemCheck refuses a transaction in which a client changes the mysql schema. It reads the
@@ -100,7 +100,7 @@ func (c *systemCheck) event(ctx context.Context, event binlog.Event) error {
 	if !containsAny(q.Schema, systemschema.Name) && !containsAny(q.Text, systemschema.Name, "soname", "grant") {
 		return nil
 	}
-	s := sqltext.Tokenize(q.Text, q.Mode)
+	s := syntax.ParseText(q.Text, q.Mode)
 	if withheld := systemschema.Withheld(s, q.Schema); len(withheld) > 0 { // no exemption for the node is needed here, because it never logs such a GRANT
 		return c.refuse(withheld[0].Refusal())
 	}

@@ -2,6 +2,7 @@ package determinism
 
 import (
 	"cmp"
+	"iter"
 	"regexp"
 	"slices"
 	"strings"
@@ -10,6 +11,7 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/table"
 	"github.com/phxsql/phxsql/internal/sql/ddl"
 	"github.com/phxsql/phxsql/internal/sql/sqltext"
+	"github.com/phxsql/phxsql/internal/sql/syntax"
 )
 
 // containsAny reports whether a text contains any of the words, ignoring case. The words must be in
@@ -79,6 +81,57 @@ func storedMode(text string) sqltext.Mode {
 	return sqltext.Mode{ANSIQuotes: !strings.Contains(text, `\"`)}
 }
 
+// storedOutline is like stored, but returns one outline for the whole text.
+func storedOutline(text string) *syntax.Statement {
+	tokens := sqltext.Tokenize(text, storedMode(text))
+	s := syntax.ParseBody(tokens)
+	s.Tokens = tokens // also those after a part that cannot be read
+	return s
+}
+
+// maxQuoting limits how deeply statements are followed into the strings of other statements. Deeper
+// ones are treated like dynamic SQL that is read from a table, which only the log reveals.
+const maxQuoting = 16
+
+// withQuoted returns a statement, and the outlines of those of its strings that a function selects.
+// It searches them in turn, because dynamic SQL may execute them.
+func withQuoted(s *syntax.Statement, selected func(text string) bool) iter.Seq[*syntax.Statement] {
+	return func(yield func(*syntax.Statement) bool) {
+		level := []*syntax.Statement{s}
+		for depth := 0; depth <= maxQuoting && len(level) > 0; depth++ {
+			var next []*syntax.Statement
+			for _, s := range level {
+				if !yield(s) {
+					return
+				}
+				for _, k := range s.Tokens {
+					if isQuoted(k) && selected(k.Value()) {
+						next = append(next, storedOutline(k.Value()))
+					}
+				}
+			}
+			level = next
+		}
+	}
+}
+
+// simpleStatements returns the statements of a text that have no nested ones. If the text cannot be
+// read, each part between semicolons counts from its first verb of DDL or GRANT on.
+func simpleStatements(text *syntax.Statement) (list []sqltext.Tokens) {
+	if text.Unknown {
+		for _, part := range text.Tokens.Parts() {
+			list = append(list, part.From(part.Find(0, "create", "alter", "grant", "rename")))
+		}
+		return list
+	}
+	for s := range text.All() {
+		if len(s.Branches) == 0 {
+			list = append(list, s.Tokens)
+		}
+	}
+	return list
+}
+
 func readScript(recognized *sqltext.Script) script {
 	var s script
 	var schema string
@@ -102,16 +155,17 @@ func readScript(recognized *sqltext.Script) script {
 		d := ddl.Parse(t)
 		s.logsVariables = s.logsVariables || (!inProgram && logsVariables(d))
 		tokens += len(t)
-		s.queries = s.queries || (!inProgram && mayRunProgram(d, t))
+		s.queries = s.queries || (!inProgram && mayRunProgram(d, part))
 		switch {
 		case t.DefinesProgram():
 			s.definesProcedure = s.definesProcedure || d.Kind == ddl.Procedure
+			nested = append(nested, calledIn(part.outline())...)
 		case t.Is(0, "use"):
 			schema = t.At(1).Value()
 		case t.Is(0, "execute"):
 			s.executes = true
-		case t.Is(0, "call"):
-			s.calls = append(s.calls, calledIn(t)...)
+		case t.Is(0, "call") && !inProgram:
+			s.calls = append(s.calls, calledIn(part.outline())...)
 		case t.Is(0, "set"):
 			s.readSet(t, s.onlySets)
 		case d.Is(ddl.Create, ddl.Table, ddl.Index) && !d.Temporary, d.Is(ddl.Alter, ddl.Table):
@@ -132,10 +186,7 @@ func readScript(recognized *sqltext.Script) script {
 		}
 		if !inProgram && t.Is(0, "set", "prepare") {
 			s.quotedDDL = append(s.quotedDDL, quotedDDL(t)...)
-			s.quotedCalls = append(s.quotedCalls, calledIn(t)...)
-		}
-		if inProgram {
-			nested = append(nested, calledIn(t)...)
+			s.quotedCalls = append(s.quotedCalls, calledIn(&syntax.Statement{Tokens: t})...) // only its strings can call a procedure
 		}
 		s.quotesNumbering = s.quotesNumbering || (!inProgram && t.Is(0, "set", "prepare", "select", "call") &&
 			slices.ContainsFunc(t, func(k sqltext.Token) bool { return isQuoted(k) && mentionsNumbering(k.Text) }))
@@ -148,12 +199,12 @@ func readScript(recognized *sqltext.Script) script {
 }
 
 // mayRunProgram reports whether a statement may run a function or a trigger. Of DDL, only CREATE TABLE
-// with a query can: SELECT, TABLE or VALUES ROW.
-func mayRunProgram(d ddl.Statement, t sqltext.Tokens) bool {
+// with a query can.
+func mayRunProgram(d ddl.Statement, p part) bool {
 	if d.Verb == ddl.NotDDL || d.Unknown {
-		return !t.Is(0, "use")
+		return !p.Is(0, "use")
 	}
-	return d.Is(ddl.Create, ddl.Table) && slices.ContainsFunc(t.From(d.Next), func(k sqltext.Token) bool { return k.Is("select", "table", "row") })
+	return d.Is(ddl.Create, ddl.Table) && (p.outline().Source != nil || p.outline().Unknown)
 }
 
 // quotedDDL finds DDL that a statement may run as dynamic SQL. It returns the string literals that
@@ -177,17 +228,15 @@ func expressionsOf(texts ...string) (expressions []sqltext.Tokens) {
 	return expressions
 }
 
-// definitionsIn returns the DDL statements in the body of a procedure. It also finds statements
-// that follow keywords such as BEGIN and THEN, or that appear in string literals.
+// definitionsIn returns the DDL statements in the body of a procedure, and in its string literals.
 func definitionsIn(body string) (texts []string) {
-	for _, part := range partsOf(stored(body)) {
-		t := part.Tokens
-		if at := t.Find(0, "create", "alter"); at >= 0 {
-			texts = append(texts, statementText(t.From(at)))
+	outline := storedOutline(body)
+	for _, t := range simpleStatements(outline) {
+		if t.Is(0, "create", "alter") {
+			texts = append(texts, statementText(t))
 		}
-		texts = append(texts, quotedDDL(t)...)
 	}
-	return texts
+	return append(texts, quotedDDL(outline.Tokens)...)
 }
 
 // maxTokens limits the number of tokens that are kept from an SQL text. Beyond the limit, only the
@@ -199,6 +248,15 @@ type part struct {
 	sqltext.Tokens
 	mode      sqltext.Mode
 	inProgram bool
+	whole     *sqltext.Statement // set for a statement, and for the first piece of a definition
+}
+
+// outline returns the outline of the statement that the part begins.
+func (p part) outline() *syntax.Statement {
+	if p.whole == nil {
+		return syntax.Parse(p.Tokens)
+	}
+	return syntax.Of(p.whole)
 }
 
 // partsOf returns the parts of a script. To save memory, it keeps only the first keyword of a DML
@@ -216,8 +274,10 @@ func partsOf(recognized *sqltext.Script) (parts []part) {
 		}
 		kept += len(t)
 		defines := t.DefinesProgram()
+		whole := s
 		for _, piece := range t.Parts() {
-			parts = append(parts, part{Tokens: piece, mode: s.Mode(), inProgram: defines})
+			parts = append(parts, part{Tokens: piece, mode: s.Mode(), inProgram: defines, whole: whole})
+			whole = nil
 		}
 	}
 	return parts
@@ -288,29 +348,32 @@ func definesIndex(t sqltext.Tokens) bool {
 // generated columns are included too.
 func storedExpressions(t sqltext.Tokens) (list []sqltext.Tokens) {
 	indexes := definesIndex(t)
-	for i := range t {
-		if end := t.SkipParentheses(i + 1); t.Match(i, "as", "(") && !t.Is(i+2, "select") && (indexes || t.Is(end, "stored")) {
-			list = append(list, t[i+1:end])
-		}
-		if t.Is(i, "index", "key", "unique", "check") {
-			if open := t.Find(i, "(", ","); t.Is(open, "(") {
-				list = append(list, t[open:t.SkipParentheses(open)])
+	for i := 0; i < len(t); i++ {
+		open := i + 1
+		switch {
+		case t.Is(i, "index", "key", "unique", "check"):
+			if open = t.Find(i, "(", ",", ")"); open < 0 {
+				return list
 			}
+		case !t.Match(i, "as", "(") || t.Is(i+2, "select"):
+			continue
 		}
+		end := t.SkipParentheses(open)
+		if end > open && (!t.Is(i, "as") || indexes || t.Is(end, "stored")) {
+			list = append(list, t[open:end])
+		}
+		i = end - 1 // each token is read only once
 	}
 	return list
 }
 
-// alteredTables returns the names that follow ALTER TABLE anywhere in a text, also within strings.
+// alteredTables returns the tables that a text may alter, also in dynamic SQL.
 func alteredTables(text string) (names []table.Name) {
-	t := sqltext.Tokenize(text, storedMode(text))
-	for i, k := range t {
-		if t.Match(i, "alter", "table") {
-			if n := ddl.Parse(t[i:]).Object(); n.Name != "" {
-				names = append(names, table.Name{Schema: n.Schema, Name: n.Name})
+	for s := range withQuoted(storedOutline(text), func(text string) bool { return containsAny(text, "alter") }) {
+		for _, t := range simpleStatements(s) {
+			if d := ddl.Parse(t); d.Is(ddl.Alter, ddl.Table) && len(d.Objects) > 0 {
+				names = append(names, table.Name{Schema: d.Object().Schema, Name: d.Object().Name})
 			}
-		} else if isQuoted(k) && containsAny(k.Text, "alter") {
-			names = append(names, alteredTables(k.Value())...)
 		}
 	}
 	return names

@@ -8,6 +8,7 @@ import (
 
 	"github.com/phxsql/phxsql/internal/mysql/rewrite"
 	"github.com/phxsql/phxsql/internal/proxy"
+	"github.com/phxsql/phxsql/internal/proxy/programs"
 	"github.com/phxsql/phxsql/internal/sql/sqltext"
 )
 
@@ -125,6 +126,33 @@ func TestSessionVariableIsTrackedThroughMultiStatementQuery(t *testing.T) {
 		if got != c.want || err != nil || s.onlySets {
 			t.Errorf("%s, session differs %v: got %v, %v; only SET statements: %v", c.text, c.sessionDiffers, got, err, s.onlySets)
 		}
+	}
+}
+
+func TestAllTargetsOfAWriteAreFound(t *testing.T) {
+	for text, want := range map[string]string{
+		"UPDATE d.t a SET x = 1":                                "t",
+		"DELETE FROM t WHERE x = 1":                             "t",
+		"UPDATE IGNORE t SET x = 1":                             "t",
+		"DELETE a FROM t AS a JOIN u":                           "t",
+		"UPDATE t JOIN u SET u.x = 1":                           "u",
+		"WITH c AS (SELECT 1) DELETE FROM t":                    "t",
+		"UPDATE (SELECT 1 FROM u WHERE 1) d JOIN t SET t.x = 1": "t",
+		"WITH c AS (SELECT 1) SELECT * FROM t, c FOR UPDATE":    "",
+	} {
+		searched := slices.Collect(searchedTables(scriptOf(text).Only()))
+		changed, _, _ := readXA(noPrograms.Expand(scriptOf(text+"; XA PREPARE 'a'"), programs.Session{}))
+		var prepared []string
+		for _, name := range changed {
+			prepared = append(prepared, name.Name)
+		}
+		if !slices.Equal(searched, strings.Fields(want)) || !slices.Equal(prepared, searched) {
+			t.Errorf("%s: searches %v and prepares changes of %v, want %q", text, searched, prepared, want)
+		}
+	}
+	plain := scriptOf("UPDATE `t` SET k = k + 1 WHERE id = 1").Only()
+	if testing.AllocsPerRun(10, func() { searchedTables(plain)(func(string) bool { return true }) }) > 1 || plain.Outline != nil {
+		t.Error("a plain write is parsed")
 	}
 }
 

@@ -31,10 +31,10 @@ const keyHint = " (hint: roll the transaction back, and add a primary key or use
 // admitXA refuses an XA PREPARE if a replica could not reproduce it. The problem arises only for a
 // transaction that changes a table without a key. The returned function can be nil.
 func (m *Master) admitXA(ctx context.Context, c *proxy.GuardedCommand, steps []programs.Step) (done func(), err error) {
-	if steps == nil && !containsAny(c.Script.Text, "prepare") {
-		return nil, nil
+	if steps == nil && preparesXA(c.Script) {
+		steps = noPrograms.Expand(c.Script, programs.Session{Prepared: func(name string) string { return c.Session.Named[name] }})
 	}
-	changed, prepares, alone := readXA(headsOf(c.Script, steps))
+	changed, prepares, alone := readXA(steps)
 	server := m.o.Server
 	if !prepares {
 		return nil, nil
@@ -122,41 +122,28 @@ func (m *Master) checkKeyless(ctx context.Context, connection uint32, name table
 	return nil
 }
 
-// headsOf returns the beginning of each statement that a command may run. If the command has not
-// been expanded, steps is nil.
-func headsOf(recognized *sqltext.Script, steps []programs.Step) (heads []sqltext.Tokens) {
-	for s := range programs.Statements(steps) {
-		heads = append(heads, s.Tokens)
-	}
-	for i := 0; steps == nil && i < len(recognized.Statements); i++ {
-		const enough = 16 // tokens up to the name of the table
-		heads = append(heads, recognized.Statements[i].Head(enough))
-	}
-	return heads
+func preparesXA(script *sqltext.Script) bool {
+	return slices.ContainsFunc(script.Statements, func(s sqltext.Statement) bool { return s.Verb.Is("xa") && s.Head(2).Is(1, "prepare") })
 }
 
-// readXA parses the statements of an SQL text. The result changed lists the tables that are changed
-// by a single-table UPDATE or DELETE in a transaction that the text then prepares. The result
-// prepares is true if the text contains an XA PREPARE. The result alone is true if the text has
-// only XA statements.
-func readXA(statements []sqltext.Tokens) (changed []table.Name, prepares, alone bool) {
+// readXA examines what a command may run. The result changed lists the tables that are changed by
+// an UPDATE or DELETE in a transaction that the command then prepares. The result prepares is true
+// if there is an XA PREPARE. The result alone is true if there are only XA statements.
+func readXA(steps []programs.Step) (changed []table.Name, prepares, alone bool) {
 	var pending []table.Name
-	var schema string
 	alone = true
-	for _, t := range statements {
-		alone = alone && t.Is(0, "xa")
+	for s := range programs.Statements(steps) {
+		alone = alone && s.Is(0, "xa")
 		switch {
-		case t.Is(0, "use"):
-			schema = t.At(1).Value()
-		case t.Match(0, "xa", "start"), t.Match(0, "xa", "begin"):
+		case s.Match(0, "xa", "start"), s.Match(0, "xa", "begin"):
 			pending = nil
-		case t.Match(0, "xa", "prepare"):
+		case s.Match(0, "xa", "prepare"):
 			changed, prepares = append(changed, pending...), true
-		case t.Is(0, "update", "delete"):
-			at := 1
-			at = t.SkipAny(at, "low_priority", "quick", "ignore", "from")
-			qualifier, name, _ := t.QualifiedName(at)
-			pending = append(pending, table.Name{Schema: cmp.Or(qualifier, schema), Name: name})
+			pending = nil
+		case s.Is(0, "update", "delete", "with"):
+			for _, change := range s.Changes {
+				pending = append(pending, s.Qualified(change.Table))
+			}
 		}
 	}
 	return changed, prepares, alone
