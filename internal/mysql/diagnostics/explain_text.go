@@ -6,6 +6,7 @@ import (
 	"strings"
 	"unicode/utf8"
 
+	"github.com/phxsql/phxsql/internal/mysql/rewrite"
 	"github.com/phxsql/phxsql/internal/sql/builtin"
 	"github.com/phxsql/phxsql/internal/sql/sqltext"
 )
@@ -57,31 +58,15 @@ func selectOf(x Sample) (query string, converted bool, err error) {
 	if err := checkTokens(tokens, x.Normalized); err != nil {
 		return "", false, err
 	}
-	// Omit a locking clause, because the optimizer would otherwise lock the rows that it reads.
-	for i := range tokens {
-		if tokens.Match(i, "for", "update") || tokens.Match(i, "for", "share") || tokens.Match(i, "lock", "in") {
-			tokens = tokens[:i]
-			break
-		}
-	}
 	tokens = slices.DeleteFunc(tokens, func(t sqltext.Token) bool { // these modifiers are not allowed inside parentheses or in a SELECT
 		return t.Is("high_priority", "low_priority", "sql_calc_found_rows")
 	})
-	switch {
-	case tokens.Is(0, "delete"):
-		query = "SELECT * " + tokens.From(max(0, tokens.Find(0, "from"))).Join()
-	case tokens.Is(0, "update"):
-		first := tokens.Skip(1, "ignore")
-		set := max(first, tokens.Find(first, "set"))
-		rest := tokens.Find(set, "where", "order", "limit")
-		query = "SELECT * FROM " + tokens[first:set].Join()
-		if rest >= 0 {
-			query += " " + tokens[rest:].Join()
-		}
-	default:
-		return tokens.Join(), false, nil
+	// The result has no locking clause, so the optimizer does not lock the rows that it reads.
+	rows, ok := rewrite.AsSelectOfRows(tokens.Join(), sqltext.Mode{})
+	if !ok {
+		return "", false, errMisread
 	}
-	return query, true, nil
+	return sqltext.Tokenize(rows.Text, sqltext.Mode{}).Join(), tokens.Is(0, "update", "delete"), nil
 }
 
 // sampleTokens returns the tokens of a complete sample, without a final semicolon.

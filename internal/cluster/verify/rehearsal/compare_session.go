@@ -15,6 +15,7 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/table"
 	"github.com/phxsql/phxsql/internal/mysql/wire"
 	"github.com/phxsql/phxsql/internal/sql/sqltext"
+	"github.com/phxsql/phxsql/internal/sql/syntax"
 )
 
 const (
@@ -314,8 +315,8 @@ func (s *sideSession) count(names ...string) (sum uint64, err error) {
 // variablesOf returns the system variables that SET statements assign, except for the character sets.
 func variablesOf(settings [][]byte) (names []string) {
 	for _, setting := range settings {
-		for _, a := range sqltext.Tokenize(string(setting), sqltext.Mode{}).From(1).Split(",") {
-			first := a.At(a.SkipAny(0, "@@", "session", "local", "."))
+		for _, a := range syntax.ParseText(string(setting), sqltext.Mode{}).Assignments {
+			first := a.Target.At(a.Target.SkipAny(0, "@@", "session", "local", "."))
 			name := first.Lower()
 			name = name[strings.LastIndexByte(name, '.')+1:]
 			if first.IsName() && !first.Is("names", "character", "charset") && !strings.HasPrefix(name, "character_set_") && name != "collation_connection" {

@@ -14,6 +14,7 @@ import (
 	"github.com/phxsql/phxsql/internal/proxy/statement"
 	"github.com/phxsql/phxsql/internal/sql/builtin"
 	"github.com/phxsql/phxsql/internal/sql/sqltext"
+	"github.com/phxsql/phxsql/internal/sql/syntax"
 )
 
 // queryTraits is what the text of a query, or of the views below it, shows about its result.
@@ -171,15 +172,11 @@ func (n *namedSources) traitsOf(defaultSchema string, tokens sqltext.Tokens) que
 
 // keyOfOnlyTable returns the columns of the primary key, in lowercase, if a query reads nothing but one table.
 func (s *sideSession) keyOfOnlyTable(defaultSchema string, tokens sqltext.Tokens) (key []string, err error) {
-	from := tokens.Find(0, "from")
-	schema, name, next := tokens.QualifiedName(from + 1)
-	ends := func(i int) bool {
-		return i >= len(tokens) || tokens.Is(i, "where", "group", "having", "order", "limit")
-	}
-	alone := ends(next) || ends(tokens.Skip(next, "as")+1)
-	if from < 0 || !alone || slices.ContainsFunc(tokens.From(1), func(t sqltext.Token) bool { return t.Is("select", "table") }) {
+	query := syntax.Parse(tokens)
+	if query.Unknown || len(query.Blocks) != 1 || query.Blocks[0].Joined != 1 || len(query.Tables) != 1 {
 		return nil, nil
 	}
+	schema, name := query.Tables[0].Schema, query.Tables[0].Name.Name
 	err = s.inspect(fmt.Sprintf("SELECT LOWER(column_name) FROM information_schema.statistics WHERE index_name = 'PRIMARY' "+
 		"AND table_schema = CONVERT(X'%X' USING utf8mb4) AND table_name = CONVERT(X'%X' USING utf8mb4)", cmp.Or(schema, defaultSchema), name),
 		func(row []string) { key = append(key, row[0]) })
