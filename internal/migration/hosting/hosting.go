@@ -12,7 +12,8 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/sqladmin"
 	"github.com/phxsql/phxsql/internal/mysql/table"
 	"github.com/phxsql/phxsql/internal/mysql/wire"
-	"github.com/phxsql/phxsql/internal/sql/sqltext"
+	"github.com/phxsql/phxsql/internal/sql/ddl"
+	"github.com/phxsql/phxsql/internal/sql/syntax"
 )
 
 // Service is the name of a hosted service.
@@ -40,16 +41,14 @@ func OwnsUser(user string) bool { return slices.Contains(serviceUsers, user) }
 
 // UsedRoutine returns the name of a service's routine that a text calls, or "". A stock server has no routines in the mysql
 // schema. Aurora also has two native functions that invoke AWS Lambda.
-func UsedRoutine(t sqltext.Tokens) string {
-	for i, token := range t {
-		schema, name, next := t.QualifiedName(i)
-		called := t.Is(i-1, "call") || (t.Is(next, "(") && !t.Is(i-1, "into", "insert", "replace", "table", "references", "."))
+func UsedRoutine(s *syntax.Statement) string {
+	for _, r := range s.References() {
 		switch {
-		case !called:
-		case strings.EqualFold(schema, "mysql"):
-			return "mysql." + name
-		case schema == "" && token.Is("lambda_sync", "lambda_async"):
-			return name
+		case r.Kind != ddl.Procedure && r.Kind != ddl.Function:
+		case strings.EqualFold(r.Schema, "mysql"):
+			return "mysql." + r.Name
+		case r.Schema == "" && !r.Quoted && (strings.EqualFold(r.Name, "lambda_sync") || strings.EqualFold(r.Name, "lambda_async")):
+			return r.Name
 		}
 	}
 	return ""

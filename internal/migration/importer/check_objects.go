@@ -11,7 +11,6 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/rewrite"
 	"github.com/phxsql/phxsql/internal/mysql/rowsafety"
 	"github.com/phxsql/phxsql/internal/mysql/table"
-	"github.com/phxsql/phxsql/internal/sql/sqltext"
 )
 
 // unsupportedEngines are the storage engines that keep their rows outside the table, or store no
@@ -148,13 +147,14 @@ func (c *checker) foreignKeys(ctx context.Context) error {
 func (c *checker) storedPrograms(ctx context.Context) error {
 	var broken, collated, writers, hosted []string
 	for _, o := range byKind(c.objects, catalog.Function, catalog.Procedure, catalog.View, catalog.Trigger, catalog.Event) {
-		if m := unsupportedSyntax(o.Text, o.Mode()); m != "" {
+		outline := o.Outline()
+		if m := unsupportedSyntax(outline); m != "" {
 			broken = append(broken, fmt.Sprintf("%s.%s: %s", o.Schema, o.Name, m))
 		}
 		if c.source.Version.Before(8, 0, 1) && rewrite.ConvertsToUTF8MB4(o.Text, o.Mode()) {
 			collated = append(collated, o.Schema+"."+o.Name)
 		}
-		if routine := hosting.UsedRoutine(sqltext.Tokenize(o.Text, o.Mode())); routine != "" && c.service != hosting.None {
+		if routine := hosting.UsedRoutine(outline); routine != "" && c.service != hosting.None {
 			hosted = append(hosted, fmt.Sprintf("%s.%s: %s", o.Schema, o.Name, routine))
 		}
 		if changes, err := rowsafety.ChangesSystemSchema(ctx, c.conn, o); err != nil {

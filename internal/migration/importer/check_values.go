@@ -11,6 +11,7 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/catalog"
 	"github.com/phxsql/phxsql/internal/mysql/table"
 	"github.com/phxsql/phxsql/internal/mysql/wire"
+	"github.com/phxsql/phxsql/internal/sql/ddl"
 	"github.com/phxsql/phxsql/internal/sql/sqltext"
 )
 
@@ -66,7 +67,7 @@ func nonASCII(column string) string {
 // have created the tables in scratch schemas of the cluster.
 func (c *checker) recomputed(ctx context.Context, t *trial) (tables []string, err error) {
 	for _, o := range byKind(c.objects, catalog.Table) {
-		if !slices.ContainsFunc(o.Tokens(), func(t sqltext.Token) bool { return t.Is("stored") }) {
+		if !slices.ContainsFunc(ddl.ParseShownTable(o.Text).Columns, func(c ddl.Column) bool { return c.Stored }) {
 			continue
 		}
 		d, err := table.Describe(ctx, c.conn, o.Qualified())

@@ -13,6 +13,7 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/table"
 	"github.com/phxsql/phxsql/internal/mysql/wire"
 	"github.com/phxsql/phxsql/internal/platform/hint"
+	"github.com/phxsql/phxsql/internal/sql/ddl"
 	"github.com/phxsql/phxsql/internal/sql/sqltext"
 )
 
@@ -246,13 +247,13 @@ func (m *objectCreator) tryTriggers(ctx context.Context, triggers []Object) erro
 // or the rows with the highest IDs were deleted on the source.
 func (m *objectCreator) advanceCounters(ctx context.Context, tables []Object) error {
 	for _, t := range tables {
-		next := autoIncrement(t).At(2).Text
+		next := ddl.ParseShownTable(t.Text).NextID
 		if next == "" {
 			continue
 		}
 		err := m.to.Retry(ctx, "set the AUTO_INCREMENT value of "+t.String(), func(conn *sql.Conn) error {
 			shown, err := table.FirstRecord(ctx, conn, "SHOW CREATE TABLE "+t.Qualified().Quoted())
-			if err == nil && autoIncrement(Object{Text: shown["create table"]}).At(2).Text != next {
+			if err == nil && ddl.ParseShownTable(shown["create table"]).NextID != next {
 				_, err = conn.ExecContext(ctx, "ALTER TABLE "+t.Qualified().Quoted()+" AUTO_INCREMENT = "+next)
 			}
 			return err

@@ -15,6 +15,7 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/table"
 	"github.com/phxsql/phxsql/internal/mysql/wire"
 	"github.com/phxsql/phxsql/internal/platform/hint"
+	"github.com/phxsql/phxsql/internal/sql/ddl"
 	"github.com/phxsql/phxsql/internal/sql/sqltext"
 )
 
@@ -30,7 +31,7 @@ const kindAccount catalog.Kind = "account"
 // the hash.
 func checksum(o Object) string {
 	if o.Kind == catalog.Table {
-		o.Text = withoutAutoIncrement(o)
+		o.Text = ddl.ParseShownTable(o.Text).WithoutNextID()
 	}
 	// The checksum is stored in the Record of an import, so the format of the hashed text must not
 	// change.

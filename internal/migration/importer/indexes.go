@@ -8,7 +8,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/phxsql/phxsql/internal/mysql/wire"
-	"github.com/phxsql/phxsql/internal/sql/sqltext"
+	"github.com/phxsql/phxsql/internal/sql/ddl"
 )
 
 // The secondary indexes of large tables are created after the rows are copied, so that the server
@@ -26,31 +26,19 @@ const (
 // splitIndexes removes from the output of SHOW CREATE TABLE the indexes that can be created after
 // the rows are copied. It returns the remaining statement, and the clauses of the removed indexes.
 func splitIndexes(text string) (rest string, indexes []string) {
-	s, e := sqltext.Tokenize(text, sqltext.Mode{}), sqltext.Editor{Text: text}
-	s = s.From(s.Find(0, "(") + 1)
-	s = s[:s.Find(0, ")")+1]
-	var firstKeyColumn, autoIncrement string
-	for previous, n := 0, s.Find(0, ",", ")"); n > 0; n = s.Find(0, ",", ")") {
-		// Take the text up to the separator that follows the column or index definition. Stopping
-		// at the definition's last token could cut off a trailing executable comment.
-		element, end := s[:n], len(strings.TrimSuffix(text[:s[n].From], "\n"))
+	t, firstKeyColumn := ddl.ParseShownTable(text), ""
+	for _, key := range t.Keys {
 		switch {
-		case element.Is(0, "constraint"):
+		case key.Op == ddl.AddForeignKey, key.Op == ddl.AddCheck:
 			return text, nil
-		case element.Match(0, "primary", "key", "("):
-			firstKeyColumn = element.At(3).Text
-		case element.Find(1, "auto_increment") >= 0:
-			autoIncrement = element[0].Text
-		case element.Is(0, "key"):
-			indexes = append(indexes, text[element[0].From:end])
-			e.ReplaceRange(previous, end, "")
+		case key.Op == ddl.AddPrimaryKey && len(key.Parts) > 0:
+			firstKeyColumn = key.Parts[0].Column
 		}
-		previous, s = end, s[n+1:]
 	}
-	if firstKeyColumn == "" || (autoIncrement != "" && autoIncrement != firstKeyColumn) {
+	if numbered := t.AutoIncrementColumn(); firstKeyColumn == "" || (numbered != "" && numbered != firstKeyColumn) {
 		return text, nil // defer nothing, because an AUTO_INCREMENT column needs its index when the table is created
 	}
-	return e.String(), indexes
+	return t.WithoutKeys(func(key ddl.Key) bool { return key.Op == ddl.AddIndex })
 }
 
 // indexes creates the deferred indexes.

@@ -9,6 +9,7 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/catalog"
 	"github.com/phxsql/phxsql/internal/mysql/table"
 	"github.com/phxsql/phxsql/internal/mysql/wire"
+	"github.com/phxsql/phxsql/internal/sql/ddl"
 )
 
 // While a cluster replicates, its read-write ports lead to the source server. The clients of data
@@ -109,8 +110,8 @@ func (r *Residents) accountsOf(objects []Object) acl.Selection {
 	for _, o := range objects {
 		if o.Kind == catalog.Schema {
 			selection.Schemas = append(selection.Schemas, o.Name)
-		} else if name, ok := definer(o); ok {
-			selection.Definers = append(selection.Definers, name)
+		} else if name, ok := ddl.Definer(o.Text, o.Mode()); ok {
+			selection.Definers = append(selection.Definers, acl.Name(name))
 		}
 	}
 	return selection

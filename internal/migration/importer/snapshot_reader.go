@@ -15,6 +15,7 @@ import (
 	"github.com/phxsql/phxsql/internal/platform/retry"
 	"github.com/phxsql/phxsql/internal/sql/ddl"
 	"github.com/phxsql/phxsql/internal/sql/sqltext"
+	"github.com/phxsql/phxsql/internal/sql/syntax"
 )
 
 // Reader is a session of a snapshot of the source server.
@@ -139,11 +140,13 @@ func (s *snapshot) killBlockingReaders(ctx context.Context) error {
 // lock a session waits for, so mayBlock looks for the table's name in the session's statement text.
 // If the text is truncated, mayBlock returns true.
 func (r *tableRead) mayBlock(waiter []string) bool {
-	s := sqltext.Tokenize(waiter[2], sqltext.Mode{})
-	d := ddl.Parse(s)
-	names := func(name string) bool {
-		return slices.ContainsFunc(s, func(t sqltext.Token) bool { return strings.EqualFold(t.Value(), name) })
+	if waiter[1] == "Waiting for table flush" || len(waiter[2]) == table.ShownBytes {
+		return true
 	}
-	return waiter[1] == "Waiting for table flush" || len(waiter[2]) == table.ShownBytes || names(r.table.Name) ||
-		(d.Kind == ddl.Database && names(r.table.Schema)) || d.Is(ddl.Drop, ddl.Trigger)
+	d, values := ddl.ParseText(waiter[2], sqltext.Mode{}), syntax.ParseWhole(waiter[2], sqltext.Mode{}).Values()
+	// The session's sql_mode is not known, so a string can be a name too.
+	names := func(name string) bool {
+		return slices.ContainsFunc(values, func(value string) bool { return strings.EqualFold(value, name) })
+	}
+	return names(r.table.Name) || (d.Kind == ddl.Database && names(r.table.Schema)) || d.Is(ddl.Drop, ddl.Trigger)
 }

@@ -1,11 +1,14 @@
 package importer
 
 import (
+	"slices"
 	"strings"
 	"testing"
 
 	"github.com/phxsql/phxsql/internal/mysql/catalog"
+	"github.com/phxsql/phxsql/internal/mysql/table"
 	"github.com/phxsql/phxsql/internal/sql/sqltext"
+	"github.com/phxsql/phxsql/internal/sql/syntax"
 )
 
 func TestVersionsAreParsedAndOrdered(t *testing.T) {
@@ -28,7 +31,7 @@ func TestVersionsAreParsedAndOrdered(t *testing.T) {
 // Inserting and deleting rows does not change the checksum of a definition.
 func TestDefinitionChecksumIgnoresAutoIncrement(t *testing.T) {
 	table := func(text string) string {
-		return checksum(Object{ID: catalog.ID{Kind: catalog.Table, Name: "t"}, Text: text})
+		return checksum(Object{ID: catalog.ID{Kind: catalog.Table, Name: "t"}, Text: "CREATE TABLE `t` " + text})
 	}
 	if table("(\n `a` int\n) ENGINE=InnoDB AUTO_INCREMENT=7 DEFAULT CHARSET=latin1") !=
 		table("(\n `a` int\n) ENGINE=InnoDB AUTO_INCREMENT=9 DEFAULT CHARSET=latin1") {
@@ -65,9 +68,26 @@ func TestUnsupportedSyntaxIsDetected(t *testing.T) {
 	for text, want := range map[string]string{
 		"SELECT Password /* x */ ('a')": "Password", "SELECT 1 INTO\nOUTFILE 'f'": "INTO OUTFILE",
 		"SELECT 'password(', app.decode(1), @sql_cache -- encrypt(": "",
+		"INSERT INTO password (a) VALUES (1)":                       "", "BEGIN FOR i IN 1 .. 2 DO SELECT ENCODE(i, 'k'); END FOR; END": "ENCODE",
 	} {
-		if got := unsupportedSyntax(text, sqltext.Mode{}); got != want {
+		if got := unsupportedSyntax(syntax.ParseWhole(text, sqltext.Mode{})); got != want {
 			t.Errorf("%s: found %q, want %q", text, got, want)
+		}
+	}
+}
+
+func TestAllTablesOfProgramAreReferences(t *testing.T) {
+	for body, want := range map[string]bool{
+		"SELECT 1 FROM a, b":                   true,
+		"SELECT 1 FROM (b JOIN a)":             true,
+		"SELECT 1 FROM a STRAIGHT_JOIN b":      true,
+		"UPDATE IGNORE b SET n = 1":            true,
+		"BEGIN RAISE unknown; DELETE b; END":   true,
+		"SELECT app.b, n INTO b, c FROM a app": false,
+	} {
+		o := Object{Kind: catalog.Procedure, Schema: "app", Name: "p", Text: "CREATE PROCEDURE p() " + body}
+		if got := references(o); slices.Contains(got, table.Name{Schema: "app", Name: "b"}) != want {
+			t.Errorf("%s refers to %v", body, got)
 		}
 	}
 }

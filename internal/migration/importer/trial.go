@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"regexp"
-	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -14,7 +13,7 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/catalog"
 	"github.com/phxsql/phxsql/internal/mysql/reconnect"
 	"github.com/phxsql/phxsql/internal/sql/ddl"
-	"github.com/phxsql/phxsql/internal/sql/sqltext"
+	"github.com/phxsql/phxsql/internal/sql/syntax"
 )
 
 // trial creates the source server's definitions in scratch schemas of the cluster, using the same
@@ -74,7 +73,7 @@ func (c *Cluster) try(ctx context.Context, objects []Object, examine func(*trial
 
 func (t *trial) create(ctx context.Context, o Object) error {
 	if o.Kind == catalog.Function || o.Kind == catalog.View { // a trial run has no accounts; see objectCreator.createViews
-		o.Text = withoutDefiner(o)
+		o.Text = ddl.WithoutDefiner(o.Text, o.Mode())
 	}
 	moved := t.inScratchSchema(o)
 	err := t.to.Retry(ctx, "create "+o.String(), func(conn *sql.Conn) error {
@@ -90,29 +89,26 @@ func (t *trial) create(ctx context.Context, o Object) error {
 	return err
 }
 
-// inScratchSchema rewrites an object's definition so that it is created in a scratch schema.
-// References to other objects need rewriting only in tables, views and the libraries of a routine.
-// The server resolves those references at creation, but not those in the body of a stored program.
+// inScratchSchema rewrites an object's definition so that it is created in a scratch schema, and
+// refers to the other objects of the trial run.
 func (t *trial) inScratchSchema(o Object) Object {
-	s, e := o.Tokens(), sqltext.Editor{Text: o.Text}
-	d := ddl.Parse(s)
-	name := d.Object().From
+	scratch := t.scratch[o.Schema]
 	if o.Kind == catalog.Schema {
-		e.Replace(s[name:name+1], t.scratch[o.Name])
-		return Object{ID: schemaID(t.scratch[o.Name]), Text: e.String()}
+		scratch = t.scratch[o.Name]
 	}
-	libraries := o.LibraryClause()
-	for i, token := range s {
-		isResolved := o.Kind == catalog.Table || o.Kind == catalog.View || slices.Contains(libraries, token)
+	o.Text = o.Outline().WithSchemas(o.Text, func(r syntax.Reference) string {
 		switch {
-		case !s.Is(i+1, ".") || s.Is(i-1, "."):
-		case i == name, i == d.On.From && o.Kind == catalog.Trigger:
-			e.Replace(s[i:i+1], " "+t.scratch[o.Schema])
-		case isResolved && t.known[[2]string{token.Value(), s.At(i + 2).Value()}]:
-			e.Replace(s[i:i+1], " "+t.scratch[token.Value()])
+		case r.Own:
+			return scratch
+		case t.known[[2]string{r.Schema, r.Name}]:
+			return t.scratch[r.Schema]
 		}
+		return ""
+	})
+	if o.Kind == catalog.Schema {
+		return Object{ID: schemaID(scratch), Text: o.Text}
 	}
-	o.Schema, o.Text = t.scratch[o.Schema], e.String()
+	o.Schema = scratch
 	return o
 }
 

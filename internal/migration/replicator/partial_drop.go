@@ -8,7 +8,6 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/table"
 	"github.com/phxsql/phxsql/internal/mysql/wire"
 	"github.com/phxsql/phxsql/internal/sql/ddl"
-	"github.com/phxsql/phxsql/internal/sql/sqltext"
 )
 
 // In MySQL 5.7, DROP TABLE a, b can fail in part: it drops a even if a foreign key prevents it from
@@ -39,20 +38,17 @@ func (r *eventReader) effectOfDrop(q query) (effect query, changes bool, err err
 		return q, false, err
 	}
 	var dropped []table.Name
-	explained := false
-	e := sqltext.Editor{Text: q.Text}
-	changes, err = r.selection(q).list(&e, func(i int) (bool, error) {
-		parent := keys.name(q.ddl.Objects[i].Schema, q.ddl.Objects[i].Name)
-		if slices.ContainsFunc(keys.children[parent], func(child table.Name) bool { return child != parent && !slices.Contains(dropped, child) }) {
-			explained = true
-			return false, nil
+	selected := make([]bool, len(q.ddl.Objects))
+	for i, n := range q.ddl.Objects {
+		parent := keys.name(n.Schema, n.Name)
+		selected[i] = !slices.ContainsFunc(keys.children[parent], func(child table.Name) bool { return child != parent && !slices.Contains(dropped, child) })
+		if selected[i] {
+			dropped = append(dropped, parent)
 		}
-		dropped = append(dropped, parent)
-		return true, nil
-	})
-	if err != nil || !explained {
-		return q, true, err
 	}
-	effect, _ = parseQuery(queryevent.WithText(q.event, e.String()))
-	return effect, changes, nil
+	if len(dropped) == 0 || len(dropped) == len(selected) { // in the second case, no foreign key explains the error
+		return q, len(dropped) > 0, nil
+	}
+	effect, _ = parseQuery(queryevent.WithText(q.event, ddl.WithObjects(q.Text, q.Mode, selected)))
+	return effect, true, nil
 }

@@ -19,8 +19,8 @@ import (
 	"github.com/phxsql/phxsql/internal/platform/telemetry"
 	"github.com/phxsql/phxsql/internal/replication/entry"
 	"github.com/phxsql/phxsql/internal/replication/journal"
-	"github.com/phxsql/phxsql/internal/sql/ddl"
 	"github.com/phxsql/phxsql/internal/sql/sqltext"
+	"github.com/phxsql/phxsql/internal/sql/syntax"
 	"github.com/phxsql/phxsql/paxos"
 )
 
@@ -69,12 +69,10 @@ func pauseAt(q query, reason string) *api.FollowPause {
 	if q.event != nil {
 		p.Statement = rowdata.Value(q.display())
 		p.Schema = q.Schema
-		p.Replaceable = isDefinition(q.s)
+		p.Replaceable = q.heading.IsDDL
 	}
 	return p
 }
-
-func isDefinition(s sqltext.Tokens) bool { return ddl.Parse(s).Verb != ddl.NotDDL }
 
 // pauseAfter returns the description of a pause of the import, for a transaction that entered the
 // cluster's log but that the members' servers failed to apply.
@@ -90,7 +88,7 @@ func pauseAfter(first journal.Missing, original gtid.GTID, failure applyFailure)
 func firstStatement(events []byte) query {
 	for event := range binlog.LeadingEvents(events) {
 		if q, ok := parseQuery(event); ok {
-			if !q.s.Is(0, "begin", "commit", "rollback", "savepoint") && !(q.s.Is(0, "xa") && q.s.Is(1, "start", "end")) {
+			if h := q.heading; !h.Is("begin", "commit", "rollback", "savepoint") && !(h.Is("xa") && (h.Object == "start" || h.Object == "end")) {
 				return q
 			}
 		}
@@ -202,9 +200,8 @@ func (f *Replicator) checkResume(p *api.FollowPause, req api.FollowResume) error
 		return api.Refused("not_replaceable", "only a DDL statement can be replaced",
 			"to correct a table first, use 'phxsql import retry --run-first STATEMENT'")
 	}
-	s := sqltext.Tokenize(req.Statement, sqltext.Mode{})
 	_, why := rewrite.FromExternalSource(p.Schema, req.Statement, sqltext.Mode{})
-	if semicolon := s.Find(0, ";"); !isDefinition(s) || why != "" || (!s.DefinesProgram() && semicolon >= 0 && semicolon < len(s)-1) {
+	if !syntax.HeadingOf(req.Statement, sqltext.Mode{}).IsDDL || why != "" || rewrite.ScriptOf(req.Statement, sqltext.Mode{}).Only() == nil {
 		return api.BadRequest("bad_statement", "the statement must be one DDL statement on a database or an object in it", "")
 	}
 	return nil

@@ -3,12 +3,13 @@ package replicator
 import (
 	"cmp"
 	"errors"
+	"slices"
 	"strings"
 
 	"github.com/phxsql/phxsql/internal/migration/filter"
 	"github.com/phxsql/phxsql/internal/migration/importer"
 	"github.com/phxsql/phxsql/internal/sql/ddl"
-	"github.com/phxsql/phxsql/internal/sql/sqltext"
+	"github.com/phxsql/phxsql/internal/sql/syntax"
 )
 
 var (
@@ -58,73 +59,54 @@ func (c selection) together(tables ...ddl.Name) (selected bool, err error) {
 	return selected, nil
 }
 
-// definition edits a DDL or maintenance statement so that the statement affects only replicated
-// objects. It reports false if none of the objects that the statement names is replicated. A
-// statement that names no database or database object at all is kept unchanged.
-func (c selection) definition(e *sqltext.Editor) (keep bool, err error) {
+// definition returns a DDL or maintenance statement that affects only replicated objects. It reports
+// false if none of the objects that the statement names is replicated. A statement that names no
+// database or database object at all is kept unchanged.
+func (c selection) definition() (text string, keep bool, err error) {
 	switch d := c.ddl; {
 	case d.Unknown && d.Kind != "":
-		return false, errUnknownObjects
+		err = errUnknownObjects
 	case len(d.Objects) == 0:
-		return true, nil
+		keep = true
 	case len(d.Objects) > 1:
-		return c.list(e, func(i int) (bool, error) {
-			if d.Verb == ddl.Rename {
-				return c.together(d.Renames[i].Old, d.Renames[i].New)
-			}
-			return c.table(d.Objects[i]), nil
-		})
+		return c.list()
 	case d.Table().Name != "":
-		return c.together(d.Tables()...)
+		keep, err = c.together(d.Tables()...)
 	default:
 		n := d.Object()
 		keep = !isSystem(c.filter, n.Schema) && c.filter.Schema(n.Schema)
 		if keep && (d.Kind != ddl.Database || d.Verb == ddl.Drop) {
 			c.named(n)
 		}
-		return keep, nil
 	}
+	return c.Text, keep, err
 }
 
-// list removes the objects that are not replicated from a statement that names several, and reports
-// whether any remain. For example, DROP TABLE a, b becomes DROP TABLE a if b is excluded. It calls
-// the given function with the index of each object, to ask whether that object is replicated.
-func (c selection) list(e *sqltext.Editor, selects func(int) (bool, error)) (keep bool, err error) {
-	objects := c.ddl.Objects
-	for i, n := range objects {
-		selected, err := selects(i)
-		if err != nil {
-			return false, err
+// list is like definition, for a statement that names several tables.
+func (c selection) list() (text string, keep bool, err error) {
+	selected := make([]bool, len(c.ddl.Objects))
+	for i, n := range c.ddl.Objects {
+		if c.ddl.Verb != ddl.Rename {
+			selected[i] = c.table(n)
+		} else if selected[i], err = c.together(n, c.ddl.Renames[i].New); err != nil {
+			return c.Text, false, err
 		}
-		if i > 0 && !(keep && selected) {
-			e.Remove(c.s[n.From-1 : n.From]) // the comma
-		}
-		end := c.ddl.Next
-		if i+1 < len(objects) {
-			end = objects[i+1].From - 1
-		}
-		if !selected {
-			e.Remove(c.s[n.From:end])
-		}
-		keep = keep || selected
 	}
-	return keep, nil
+	if !slices.Contains(selected, true) {
+		return c.Text, false, nil
+	}
+	return ddl.WithObjects(c.Text, c.Mode, selected), true, nil
 }
 
-// changesOnlyExcluded reports whether a DML statement changes only one table, and that table is
-// excluded from replication.
+// changesOnlyExcluded reports whether all tables that a DML statement changes are excluded from
+// replication.
 func (c selection) changesOnlyExcluded() bool {
-	s, i := c.s, 1
-	i = s.SkipAny(i, "low_priority", "high_priority", "delayed", "quick", "ignore")
-	schema, name, next := s.QualifiedName(max(s.Skip(i, "into"), s.Skip(i, "from")))
-	selected := name == "" || c.table(ddl.Name{Schema: cmp.Or(c.ToUTF8(schema), c.Schema), Name: c.ToUTF8(name)})
-	switch {
-	case s.Is(0, "insert", "replace"):
-		return !selected
-	case s.Is(0, "update"):
-		return !selected && s.Is(next, "set")
-	case s.Is(0, "delete"):
-		return !selected && (next == len(s) || s.Is(next, "where", "order", "limit"))
+	s := c.outline()
+	changed, selected := false, false
+	for t := range s.AllTables(syntax.Changes) {
+		changed = true
+		selected = c.table(ddl.Name{Schema: cmp.Or(c.ToUTF8(t.Schema), c.Schema), Name: c.ToUTF8(t.Name.Name)}) || selected
 	}
-	return false
+	// The rest of an INSERT cannot add a target, so it may be too long to be read.
+	return changed && !selected && (!s.Unknown || s.Kind == syntax.Insert || s.Kind == syntax.Replace)
 }

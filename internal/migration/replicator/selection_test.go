@@ -7,7 +7,6 @@ import (
 	"github.com/phxsql/phxsql/internal/migration/filter"
 	"github.com/phxsql/phxsql/internal/mysql/queryevent"
 	"github.com/phxsql/phxsql/internal/sql/ddl"
-	"github.com/phxsql/phxsql/internal/sql/sqltext"
 )
 
 func selectionOf(text string) selection {
@@ -54,9 +53,7 @@ func TestExcludedObjectsAreRemovedFromDDL(t *testing.T) {
 		"ALTER DATABASE CHARACTER SET latin1":                      same,
 		"CREATE TABLESPACE x":                                      same,
 	} {
-		e := sqltext.Editor{Text: text}
-		keep, err := selectionOf(text).definition(&e)
-		got := e.String()
+		got, keep, err := selectionOf(text).definition()
 		switch {
 		case err != nil:
 			got = refused
@@ -81,7 +78,7 @@ func TestFilterRespectsCaseSensitivityOfSource(t *testing.T) {
 	}
 }
 
-func TestOnlySingleTableDMLOnExcludedTablesIsSkipped(t *testing.T) {
+func TestOnlyDMLOnExcludedTablesIsSkipped(t *testing.T) {
 	for text, want := range map[string]bool{
 		"INSERT INTO mysql.rds_heartbeat2(id, value) VALUES (1, 2) ON DUPLICATE KEY UPDATE value = 2": true,
 		"REPLACE LOW_PRIORITY x SELECT * FROM t":                                                      true,
@@ -92,6 +89,9 @@ func TestOnlySingleTableDMLOnExcludedTablesIsSkipped(t *testing.T) {
 		"UPDATE x AS y JOIN t SET t.a = 1":                                                            false,
 		"DELETE FROM x, t USING x JOIN t":                                                             false,
 		"DELETE x, t FROM x JOIN t":                                                                   false,
+		"UPDATE mysql.heartbeat h JOIN t USING (id) SET h.ts = t.ts":                                  true,
+		"UPDATE x JOIN t USING (id) SET ts = 1":                                                       false,
+		"DELETE FROM x FOR PORTION OF p FROM 1 TO 2":                                                  false,
 		"SELECT mysql.f()":                                                                            false,
 	} {
 		if got := selectionOf(text).changesOnlyExcluded(); got != want {

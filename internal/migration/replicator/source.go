@@ -21,6 +21,7 @@ import (
 	"github.com/phxsql/phxsql/internal/platform/hint"
 	"github.com/phxsql/phxsql/internal/platform/problem"
 	"github.com/phxsql/phxsql/internal/sql/sqltext"
+	"github.com/phxsql/phxsql/internal/sql/syntax"
 )
 
 // queryTimeout is the time limit for one query. lockTimeout is how long the statement that makes
@@ -238,7 +239,7 @@ func (s *source) checkIdle(ctx context.Context) error {
 		if err := rows.Scan(&id, &seconds, &text); err != nil {
 			return err
 		}
-		if verb := sqltext.Head(text, sqltext.Mode{}, 1); !isDefinition(verb) && !verb.Is(0, "insert", "update", "delete", "replace", "load") {
+		if h := syntax.HeadingOf(text, sqltext.Mode{}); !h.IsDDL && !h.IsWrite() {
 			return nil
 		}
 		return hint.Add(fmt.Errorf("session %s on the source has been writing for %s s", id, seconds),

@@ -12,7 +12,7 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/wire"
 	"github.com/phxsql/phxsql/internal/sql/ddl"
 	"github.com/phxsql/phxsql/internal/sql/schema"
-	"github.com/phxsql/phxsql/internal/sql/sqltext"
+	"github.com/phxsql/phxsql/internal/sql/syntax"
 )
 
 // maxTokens limits how many tokens of a statement are parsed, which bounds memory use. All relevant
@@ -28,9 +28,9 @@ const (
 // query is a query event of the source.
 type query struct {
 	queryevent.Query
-	event []byte
-	s     sqltext.Tokens
-	ddl   ddl.Statement // the parsed statement; object names are in UTF-8 and qualified with a schema
+	event   []byte
+	heading syntax.Heading
+	ddl     ddl.Statement // the parsed statement; object names are in UTF-8 and qualified with a schema
 	// inexact is the reason why the text would not make members store what the source has stored.
 	inexact error
 }
@@ -41,11 +41,15 @@ func parseQuery(event []byte) (query, bool) {
 }
 
 func newQuery(parsed queryevent.Query, event []byte) query {
-	s := sqltext.Head(parsed.Text, parsed.Mode, maxTokens)
-	d := ddl.Parse(s)
-	d.Resolve(parsed.Schema, parsed.ToUTF8)
-	return query{Query: parsed, event: event, s: s, ddl: d}
+	q := query{Query: parsed, event: event, heading: syntax.HeadingOf(parsed.Text, parsed.Mode)}
+	if q.heading.IsDDL {
+		q.ddl = ddl.ParseHead(q.Text, q.Mode, maxTokens)
+		q.ddl.Resolve(q.Schema, q.ToUTF8)
+	}
+	return q
 }
+
+func (q query) outline() *syntax.Statement { return syntax.ParseUpTo(q.Text, q.Mode, maxTokens) }
 
 // statement processes a query event.
 func (r *eventReader) statement(h binlog.Header, head []byte) error {
@@ -60,17 +64,17 @@ func (r *eventReader) statement(h binlog.Header, head []byte) error {
 	}
 	q.inexact = inexact
 	t := r.txn
-	switch s := q.s; {
-	case !t.open && (s.Is(0, "begin") || (s.Is(0, "xa") && s.Is(1, "start", "begin"))):
+	switch s := q.heading; {
+	case !t.open && (s.Is("begin") || (s.Is("xa") && (s.Object == "start" || s.Object == "begin"))):
 		t.open = true
-		if s.Is(0, "xa") {
+		if s.Is("xa") {
 			t.addChange() // keep even an empty XA transaction, because XA COMMIT needs its XA PREPARE
 		}
-	case t.open && s.Is(0, "commit", "rollback", "savepoint", "release", "xa"):
-		t.ended = s.Is(0, "commit", "rollback") && !s.Is(s.Skip(1, "work"), "to")
+	case t.open && s.Is("commit", "rollback", "savepoint", "release", "xa"):
+		t.ended = s.Is("commit", "rollback") && s.Object != "to"
 	default:
 		t.ended = !t.open
-		t.harmless = s.Is(0, "flush") && s.Find(1, "privileges") < 0
+		t.harmless = s.Is("flush") && !syntax.FlushesPrivileges(q.Text, q.Mode)
 		if q, ok, err = r.effectOfDrop(q); err != nil || !ok {
 			return err
 		}
@@ -116,7 +120,7 @@ func (r *eventReader) translate(q query) []byte {
 	t := r.txn
 	needsContext := t.context || (t.lastInsertID && q.mayReadLastInsertID())
 	t.context, t.lastInsertID = false, false
-	if q.s.Is(0, "insert", "update", "delete", "replace", "load", "call", "with", "select", "do") {
+	if q.heading.IsWrite() || q.heading.Is("call", "with", "select", "do") {
 		r.dataStatement(q)
 		return nil
 	}
@@ -137,17 +141,13 @@ func (r *eventReader) translate(q query) []byte {
 // mayReadLastInsertID reports whether a DDL statement may evaluate LAST_INSERT_ID(), directly or in a
 // query. The bodies of views and stored programs are not evaluated when they are defined.
 func (q query) mayReadLastInsertID() bool {
-	s := q.s
-	switch {
-	case q.ddl.Kind == ddl.Event:
-		if body := s.Find(0, "do"); body >= 0 {
-			s = s[:body]
-		}
-	case q.ddl.Kind != ddl.Table && !q.ddl.Unknown:
-		return false
+	if q.ddl.Kind != ddl.Event && q.ddl.Kind != ddl.Table {
+		return q.ddl.Unknown
 	}
-	return s.Find(2, "table") >= 0 || slices.ContainsFunc(s, func(t sqltext.Token) bool {
-		return t.Is("select") || strings.HasSuffix(t.Lower(), "last_insert_id") || strings.HasSuffix(t.Lower(), "identity")
+	s := q.outline().WithoutBody()
+	return s.Unknown || len(s.Blocks) > 0 || s.Mentions("select") || slices.ContainsFunc(s.Values(), func(value string) bool {
+		value = strings.ToLower(value)
+		return strings.HasSuffix(value, "last_insert_id") || strings.HasSuffix(value, "identity")
 	})
 }
 
@@ -188,8 +188,7 @@ func (r *eventReader) definition(q query) []byte {
 		text, _ := rewrite.FromExternalSource(q.Schema, t.replacement, q.Mode)
 		return queryevent.WithUTF8Text(q.event, text)
 	}
-	e := sqltext.Editor{Text: q.Text}
-	keep, err := r.selection(q).definition(&e)
+	text, keep, err := r.selection(q).definition()
 	if err != nil {
 		t.refuse(q, err.Error())
 	}
@@ -205,11 +204,9 @@ func (r *eventReader) definition(q query) []byte {
 		if failed == wire.CodeBadTable || failed == wire.CodeWrongObject {
 			failed = 0
 		}
-		if !q.ddl.Conditional {
-			e.InsertAfter(q.s[q.ddl.Keyword], "IF EXISTS")
-		}
+		text = ddl.WithIfExists(text, q.Mode)
 	}
-	text, why := r.rewrite(q, e.String())
+	text, why := r.rewrite(q, text)
 	switch {
 	case why == rewrite.ReasonNoEffect:
 		return nil
@@ -252,8 +249,8 @@ var credentials = regexp.MustCompile(`(?is)(IDENTIFIED|PASSWORD).*`)
 
 // display returns the statement for an operator: in UTF-8, and without credentials.
 func (q query) display() string {
-	text, s := strings.TrimSpace(q.ToUTF8(q.Text)), q.s
-	if s.Is(0, "grant", "set") || s.Is(1, "user", "server") {
+	text := strings.TrimSpace(q.ToUTF8(q.Text))
+	if q.heading.ChangesAccounts() || q.heading.Object == "server" {
 		return credentials.ReplaceAllString(text, "$1 ...")
 	}
 	return text

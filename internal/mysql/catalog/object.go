@@ -11,6 +11,7 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/table"
 	"github.com/phxsql/phxsql/internal/mysql/wire"
 	"github.com/phxsql/phxsql/internal/sql/sqltext"
+	"github.com/phxsql/phxsql/internal/sql/syntax"
 )
 
 // Object is the definition of an object.
@@ -85,6 +86,9 @@ func Read(ctx context.Context, s table.Session, id ID) (Object, error) {
 func (o Object) Mode() sqltext.Mode {
 	return sqltext.Mode{Encoding: sqltext.EncodingOf(o.Client)}.WithSQLMode(o.SQLMode)
 }
+
+// Outline returns the outline of Text.
+func (o Object) Outline() *syntax.Statement { return syntax.ParseWhole(o.Text, o.Mode()) }
 
 // Tokens returns the tokens of Text.
 func (o Object) Tokens() sqltext.Tokens { return sqltext.Tokenize(o.Text, o.Mode()) }

@@ -12,6 +12,7 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/rowsafety"
 	"github.com/phxsql/phxsql/internal/mysql/table"
 	"github.com/phxsql/phxsql/internal/platform/hint"
+	"github.com/phxsql/phxsql/internal/sql/ddl"
 	"github.com/phxsql/phxsql/internal/sql/sqltext"
 )
 
@@ -95,7 +96,7 @@ func (l *DatabaseLoader) read(ctx context.Context, source *tableSource, schema s
 	if err := names.read(ctx, source.conn); err != nil {
 		return nil, err
 	}
-	if err := l.session.Retry(ctx, "list the cluster's objects", func(conn *sql.Conn) error { return names.read(ctx, conn) }); err != nil {
+	if err := l.session.Retry(ctx, "list the cluster's databases", func(conn *sql.Conn) error { return names.read(ctx, conn) }); err != nil {
 		return nil, err
 	}
 	// Under its own name, the database is no copy, but returns to its place among the others.
@@ -153,14 +154,10 @@ func (l *DatabaseLoader) readObject(ctx context.Context, source *tableSource, d 
 // moveToStagedTable rewrites a CREATE TRIGGER statement so that its ON clause has the temporary
 // name under which the table is loaded. The trigger stays with the table when RENAME TABLE later
 // gives the table its final name.
-func (o *object) moveToStagedTable(name string, tables []*tableCopy) bool {
-	tokens := o.Tokens()
-	on := tokens.Find(0, "on")
+func (o *object) moveToStagedTable(name string, tables []*tableCopy) (ok bool) {
 	i := slices.IndexFunc(tables, func(t *tableCopy) bool { return t.final.Name == name })
-	if on < 0 || i < 0 {
-		return false
+	if i >= 0 {
+		o.Text, ok = ddl.WithTriggerTable(o.Text, o.Mode(), tables[i].staged.Name)
 	}
-	subject := tokens.At(on + 1)
-	o.Text = o.Text[:subject.From] + tables[i].staged.Name + o.Text[subject.To():]
-	return true
+	return ok
 }

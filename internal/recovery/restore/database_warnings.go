@@ -11,6 +11,7 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/reconnect"
 	"github.com/phxsql/phxsql/internal/mysql/table"
 	"github.com/phxsql/phxsql/internal/sql/sqltext"
+	"github.com/phxsql/phxsql/internal/sql/syntax"
 )
 
 // examine checks a restored database, and returns res with warnings added. It warns of connections
@@ -89,15 +90,10 @@ func refersTo(body, defaultSchema string, restored table.Name) bool {
 	if restored.Name == "" && strings.EqualFold(defaultSchema, restored.Schema) {
 		return false
 	}
-	tokens := sqltext.Tokenize(body, sqltext.Mode{ANSIQuotes: true})
-	for i := 0; i < len(tokens); {
-		schema, name, next := tokens.QualifiedName(i)
-		if strings.EqualFold(cmp.Or(schema, defaultSchema), restored.Schema) && (restored.Name == "" || strings.EqualFold(name, restored.Name)) {
-			return true
-		}
-		i = max(next, i+1)
+	refers := func(r syntax.Reference) bool {
+		return strings.EqualFold(cmp.Or(r.Schema, defaultSchema), restored.Schema) && (restored.Name == "" || strings.EqualFold(r.Name, restored.Name))
 	}
-	return false
+	return slices.ContainsFunc(syntax.ParseWhole(body, sqltext.Mode{ANSIQuotes: true}).References(), refers)
 }
 
 // countOrphans returns the number of rows that violate a foreign key.

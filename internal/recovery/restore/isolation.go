@@ -1,6 +1,7 @@
 package restore
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -10,25 +11,27 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/catalog"
 	"github.com/phxsql/phxsql/internal/mysql/table"
 	"github.com/phxsql/phxsql/internal/sql/charset"
+	"github.com/phxsql/phxsql/internal/sql/ddl"
 	"github.com/phxsql/phxsql/internal/sql/sqltext"
+	"github.com/phxsql/phxsql/internal/sql/syntax"
 )
 
 // isolate omits the foreign keys, views and stored programs that would connect a copy of a database
 // with live data. With keep, it only reports such views and programs.
 func (d *database) isolate(ctx context.Context, source table.Session, names namespace, keep bool) error {
-	for _, t := range d.tables {
-		if !keep {
+	if !keep {
+		for _, t := range d.tables {
 			t.omitExternalKeys()
-		}
-		for _, c := range t.source.Columns {
-			names.columns[strings.ToLower(c.Name)] = true
 		}
 	}
 	for _, o := range d.programs() {
 		if err := names.encodeFor(ctx, source, o.Client); err != nil {
 			return err
 		}
-		switch reason := names.externalUse(o.Tokens(), o.Mode()); {
+		outline := o.Outline()
+		switch reason := names.externalUse(outline, o.Mode()); {
+		case reason == "" && outline.Unknown:
+			d.warnings = append(d.warnings, fmt.Sprintf("%s %q may use live data, because its body cannot be examined", o.Kind, o.Qualified()))
 		case reason == "":
 		case keep:
 			d.warnings = append(d.warnings, fmt.Sprintf("%s %q can use live data, because %s", o.Kind, o.Qualified(), reason))
@@ -46,58 +49,41 @@ func (d *database) omit(o *object, reason string) {
 	}
 	o.omitted = reason
 	for _, user := range d.programs() {
-		if user.omitted == "" && mayUse(user.Tokens(), o.ID) {
+		if user.omitted == "" && mayUse(user.Outline(), o.ID) {
 			d.omit(user, fmt.Sprintf("it uses the %s %q", o.Kind, o.Name))
 		}
 	}
 }
 
 // mayUse reports whether a definition may call a routine, or read a view.
-func mayUse(tokens sqltext.Tokens, id catalog.ID) bool {
-	for i, t := range tokens {
-		switch {
-		case !t.IsName() || !strings.EqualFold(t.Value(), id.Name):
-		case id.Kind == catalog.Procedure && tokens.Is(i-1, "call"),
-			id.Kind == catalog.Function && tokens.Is(i+1, "("),
-			id.Kind == catalog.View && (tokens.Is(i-1, "from", "join", "update", "into") || tokens.Is(i+1, ".")):
-			return true
-		}
-	}
-	return false
+func mayUse(s *syntax.Statement, id catalog.ID) bool {
+	kinds := map[catalog.Kind]ddl.Kind{catalog.Procedure: ddl.Procedure, catalog.Function: ddl.Function, catalog.View: ddl.Table}
+	return slices.ContainsFunc(s.References(), func(r syntax.Reference) bool {
+		return !r.Own && r.Kind == kinds[id.Kind] && strings.EqualFold(r.Name, id.Name)
+	})
 }
 
 // omitExternalKeys removes the foreign keys to other databases from the table's definition. Their
 // indexes stay. SHOW CREATE TABLE qualifies a parent only if it is in another database.
 func (t *tableCopy) omitExternalKeys() {
-	e := sqltext.Editor{Text: t.create}
-	clauses := tableClauses(t.create).Split(",")
-	for n, clause := range clauses {
-		at := clause.Find(0, "references")
-		if at < 0 || !clause.Is(at+2, ".") {
-			continue
-		}
-		previous, end := clauses[n-1], clause[len(clause)-1].To() // the first clause is a column
-		e.ReplaceRange(previous[len(previous)-1].To(), end, "")
-		t.warn("is restored without a foreign key to another database (see --keep-references): %q", t.create[clause[0].From:end])
+	var removed []string
+	t.create, removed = ddl.ParseShownTable(t.create).WithoutKeys(func(key ddl.Key) bool { return key.Parent.Schema != "" })
+	for _, key := range removed {
+		t.warn("is restored without a foreign key to another database (see --keep-references): %q", key)
 	}
-	t.create = e.String()
 }
 
-// namespace holds lowercase names, to tell shop.orders, an object of a database, from orders.id, a
-// column of a table or alias that is named like a database.
+// namespace holds the names of databases.
 type namespace struct {
+	// schemas is true for the lowercase names of the databases that have live data.
 	schemas map[string]bool
-	objects map[table.Name]bool
-	columns map[string]bool // of the restored tables
 	// encoded maps the non-ASCII names of schemas in the character sets of clients to their UTF-8 form.
 	encoded map[string]string
 }
 
-func newNamespace() namespace {
-	return namespace{map[string]bool{}, map[table.Name]bool{}, map[string]bool{}, map[string]string{}}
-}
+func newNamespace() namespace { return namespace{map[string]bool{}, map[string]string{}} }
 
-// read adds the databases of a server and their objects.
+// read adds the databases of a server.
 func (n namespace) read(ctx context.Context, s table.Session) error {
 	schemas, err := table.Strings(ctx, s, "SELECT schema_name FROM information_schema.schemata")
 	if err != nil {
@@ -109,11 +95,7 @@ func (n namespace) read(ctx context.Context, s table.Session) error {
 			n.encoded[row[0]] = row[0]
 		}
 	}
-	entries, err := catalog.List(ctx, s, catalog.Scope{Except: catalog.SystemSchemas}, catalog.Contents...)
-	for _, e := range entries {
-		n.objects[table.Name{Schema: strings.ToLower(e.Schema), Name: strings.ToLower(e.Name)}] = true
-	}
-	return err
+	return nil
 }
 
 // encodeFor adds the names of the schemas in a character set.
@@ -130,39 +112,26 @@ func (n namespace) encodeFor(ctx context.Context, s table.Session, characterSet 
 }
 
 // externalUse says why a definition may use a database other than its default one, or returns "".
-func (n namespace) externalUse(tokens sqltext.Tokens, mode sqltext.Mode) string {
-	for i, t := range tokens {
-		if n.isSchema(tokens, i) {
-			return fmt.Sprintf("it names the database %q", t.Value())
+func (n namespace) externalUse(s *syntax.Statement, mode sqltext.Mode) string {
+	for _, r := range s.References() {
+		if name := cmp.Or(n.encoded[r.Schema], r.Schema); n.schemas[strings.ToLower(name)] {
+			return fmt.Sprintf("it names the database %q", name)
 		}
-		if !t.Is("prepare") || !tokens.Is(i+2, "from") {
+	}
+	if s.Unknown && s.Mentions("prepare") {
+		return "it may prepare a statement, which can name any database"
+	}
+	for nested := range s.All() {
+		p, prepares := nested.Preparation()
+		if !prepares {
 			continue
 		}
-		text := tokens.At(i + 3)
-		if text.Kind != sqltext.String {
+		if p.Text == "" {
 			return "it prepares a statement from a variable, which can name any database"
 		}
-		if reason := n.externalUse(sqltext.Tokenize(text.Value(), mode), mode); reason != "" {
+		if reason := n.externalUse(syntax.ParseWhole(p.Text, mode), mode); reason != "" {
 			return reason
 		}
 	}
 	return ""
-}
-
-// isSchema reports whether token i may be the name of a database.
-func (n namespace) isSchema(tokens sqltext.Tokens, i int) bool {
-	name := tokens[i].Value()
-	if decoded, ok := n.encoded[name]; ok {
-		name = decoded
-	}
-	object := table.Name{Schema: strings.ToLower(name), Name: strings.ToLower(tokens.At(i + 2).Value())}
-	switch {
-	case !tokens[i].IsName() || !n.schemas[object.Schema]:
-		return false
-	case !tokens.Is(i+1, "."):
-		return tokens.Is(i-1, "database", "schema") || (tokens.Is(i-1, "exists") && tokens.Is(i-3, "database", "schema"))
-	case tokens.Is(i+2, "*"):
-		return tokens.Is(i-1, "on")
-	}
-	return !n.columns[object.Name] || n.objects[object] || tokens.Is(i+3, ".", "(")
 }

@@ -34,6 +34,9 @@ var connectedSchemas = []schemaCase{
 	{"CREATE TRIGGER g AFTER DELETE ON t FOR EACH ROW DELETE FROM live.u", "", "ON `t` FOR EACH ROW"},
 	{"CREATE PROCEDURE p() DELETE FROM live.u; CREATE TRIGGER g AFTER DELETE ON t FOR EACH ROW CALL p", "", `uses the procedure "p"`},
 	{"CREATE VIEW v AS TABLE live.u; CREATE VIEW w AS TABLE v; CREATE VIEW x AS SELECT live.n FROM t live", "x", `"b.w" is not restored`},
+	{"CREATE VIEW v AS TABLE live.u; CREATE PROCEDURE p() SELECT 1 FROM t, v; CREATE PROCEDURE q() SELECT v.n FROM t v", "q", `uses the view "v"`},
+	{"ALTER TABLE t ADD KEY (n) INVISIBLE, ADD FOREIGN KEY (id) REFERENCES live.u (id)", "", "without a foreign key"},
+	{"CREATE PROCEDURE p() SHOW TABLES FROM live; CREATE PROCEDURE q() GRANT SELECT ON live.* TO u", "", `"b.p" is not restored`},
 	{"CREATE FUNCTION live.n() RETURNS INT NO SQL RETURN 1; CREATE VIEW v AS SELECT live.n() x", "", `"live"`},
 	{"CREATE EVENT e ON SCHEDULE EVERY 1 DAY DISABLE DO DROP DATABASE IF EXISTS live", "", `"live"`},
 	{"CREATE PROCEDURE p() DELETE FROM a.t", "", `names the database "a"`},
@@ -108,7 +111,7 @@ func (c schemaCase) check(t *testing.T, s *mysqld.Server, conn *sql.Conn) {
 func TestDroppedTablespaceIsOmitted(t *testing.T) {
 	c := tableCopy{create: "CREATE TABLE `t` (`tablespace` int) /*!50100 TABLESPACE `a b` */ ENGINE=InnoDB"}
 	missing := &mysql.MySQLError{Number: wire.CodeNoSuchTablespace}
-	if !c.adapt(missing) || c.create != "CREATE TABLE `t` (`tablespace` int) /*!50100  */ ENGINE=InnoDB" || c.adapt(missing) {
+	if !c.adapt(missing) || c.create != "CREATE TABLE `t` (`tablespace` int) /*!50100 */ ENGINE=InnoDB" || c.adapt(missing) {
 		t.Error(c.create)
 	}
 }

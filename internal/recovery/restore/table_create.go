@@ -8,6 +8,7 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/table"
 	"github.com/phxsql/phxsql/internal/mysql/wire"
 	"github.com/phxsql/phxsql/internal/platform/hint"
+	"github.com/phxsql/phxsql/internal/sql/ddl"
 	"github.com/phxsql/phxsql/internal/sql/sqltext"
 )
 
@@ -49,8 +50,7 @@ func turnOff(err error, variable string) error {
 func (t *tableCopy) adapt(err error) bool {
 	switch {
 	case wire.HasCode(err, wire.CodeNoPrimaryKey):
-		first := tableClauses(t.create).At(0).From
-		t.create = t.create[:first] + invisibleKey + ", " + t.create[first:]
+		t.create = ddl.ParseShownTable(t.create).WithFirstColumn(invisibleKey)
 		return true
 	case wire.HasCode(err, wire.CodeNoSuchTablespace):
 		return t.omitTablespace()
@@ -60,14 +60,12 @@ func (t *tableCopy) adapt(err error) bool {
 
 // omitTablespace removes the TABLESPACE option, and reports whether the definition had it.
 func (t *tableCopy) omitTablespace() bool {
-	tokens := sqltext.Tokenize(t.create, sqltext.Mode{})
-	at := tokens.Find(0, "tablespace")
-	if at < 0 {
+	shown := ddl.ParseShownTable(t.create)
+	if shown.Tablespace == "" {
 		return false
 	}
-	from, to := tokens[at].From, tokens.At(at+1).To()
-	t.warn("is restored without the option %q, because that tablespace does not exist", t.create[from:to])
-	t.create = t.create[:from] + t.create[to:]
+	t.warn("is restored without the option %q, because that tablespace does not exist", "TABLESPACE "+sqltext.Name(shown.Tablespace))
+	t.create = shown.WithoutTablespace()
 	return true
 }
 
@@ -84,11 +82,4 @@ func (s *staging) reportAddedKey(ctx context.Context, t *tableCopy) error {
 
 func (t *tableCopy) warn(format string, args ...any) {
 	t.warnings = append(t.warnings, fmt.Sprintf("table %q ", t.final)+fmt.Sprintf(format, args...))
-}
-
-// tableClauses returns the list of columns, indexes and constraints in the output of SHOW CREATE TABLE.
-func tableClauses(create string) sqltext.Tokens {
-	tokens := sqltext.Tokenize(create, sqltext.Mode{})
-	_, _, open := tokens.QualifiedName(2)
-	return tokens[open+1 : tokens.SkipParentheses(open)-1]
 }
