@@ -10,7 +10,8 @@ import (
 	"github.com/phxsql/phxsql/internal/proxy"
 	"github.com/phxsql/phxsql/internal/proxy/freshness"
 	"github.com/phxsql/phxsql/internal/replication/journal"
-	"github.com/phxsql/phxsql/internal/sql/sqltext"
+	"github.com/phxsql/phxsql/internal/sql/ddl"
+	"github.com/phxsql/phxsql/internal/sql/syntax"
 	"github.com/phxsql/phxsql/paxos"
 )
 
@@ -81,8 +82,7 @@ func newAccountChanges(a *Agent) *accountChanges {
 
 // observe also counts the statements on databases, because a login can name one.
 func (c *accountChanges) observe(s journal.Statement) {
-	head := sqltext.Head(s.Text, s.Mode, 2)
-	if head.Is(0, "grant", "revoke", "flush", "set") || head.Is(1, "user", "role", "database", "schema") {
+	if h := syntax.HeadingOf(s.Text, s.Mode); h.ChangesAccounts() || h.Is("flush") || h.Defines == ddl.Database {
 		c.last.Store(uint64(s.Instance))
 	}
 }

@@ -6,7 +6,7 @@ import (
 	"strings"
 
 	"github.com/phxsql/phxsql/internal/sql/ddl"
-	"github.com/phxsql/phxsql/internal/sql/sqltext"
+	"github.com/phxsql/phxsql/internal/sql/syntax"
 )
 
 var (
@@ -34,22 +34,22 @@ type plan struct {
 // planOf returns the plan for an announced statement. It returns an error if followers must leave
 // the statement to ordinary replication.
 func planOf(n notice) (plan, error) {
-	s := n.Statement.Tokens()
-	d := ddl.Parse(s)
-	d.Resolve(n.Statement.Schema, nil)
-	has := func(words ...string) bool {
-		return slices.ContainsFunc(s, func(t sqltext.Token) bool { return t.Is(words...) })
+	s := syntax.ParseWhole(string(n.Statement.Text), n.Statement.Mode())
+	if s.DDL == nil {
+		return plan{}, errNotAlter
 	}
+	d := *s.DDL
+	d.Resolve(n.Statement.Schema, nil)
 	switch {
-	case d.Unknown, !d.Is(ddl.Alter, ddl.Table) && d.Kind != ddl.Index:
+	case s.Unknown, !d.Is(ddl.Alter, ddl.Table) && d.Kind != ddl.Index:
 		return plan{}, errNotAlter
 	case !sameName(d.Table().Schema, n.Schema) || !sameName(d.Table().Name, n.Table):
 		return plan{}, errOtherTable
-	case has("exchange", "tablespace"):
+	case s.Mentions("exchange", "tablespace"):
 		return plan{}, errors.New("the statement involves a tablespace or another table")
 	case d.Has(ddl.MaintainPartition): // MySQL executes partition maintenance like OPTIMIZE TABLE
 		return plan{}, errors.New("the statement is not atomic")
-	case n.InPlace && has("exclusive"): // with LOCK=EXCLUSIVE, MySQL 8.4 does not show the exclusive lock to the Announcer
+	case n.InPlace && s.Mentions("exclusive"): // with LOCK=EXCLUSIVE, MySQL 8.4 does not show the exclusive lock to the Announcer
 		return plan{}, errors.New("the statement keeps its exclusive lock, so it cannot be held before its commit")
 	case n.InPlace && mayBeInstant(d):
 		return plan{}, errors.New("another server could add or drop the columns instantly")
@@ -61,7 +61,7 @@ func planOf(n notice) (plan, error) {
 		// tables. They can depend on the altered table only through foreign keys. With foreign key
 		// checks on, the statement cannot change values that a foreign key references, so the
 		// commit order does not matter.
-		p.commutes = n.Statement.ForeignKeyChecks && !has("foreign", "references", "constraint", "rename")
+		p.commutes = n.Statement.ForeignKeyChecks && !s.Mentions("foreign", "references", "constraint", "rename")
 	} else {
 		p.commutes = !slices.ContainsFunc(d.Clauses, func(c ddl.Clause) bool { return !keepsRows(c) })
 	}
@@ -87,35 +87,19 @@ func mayBeInstant(d ddl.Statement) bool {
 func keepsRows(c ddl.Clause) bool {
 	switch c.Op {
 	case ddl.AddIndex:
-		return plainKeyParts(c.Definition)
+		// An index on an expression adds a hidden column, and the expression can fail for some rows.
+		parts := c.KeyParts()
+		return len(parts) > 0 && !slices.ContainsFunc(parts, func(p ddl.KeyPart) bool { return p.Column == "" })
 	case ddl.DropIndex:
-		return c.Tokens.Find(0, "partition", "partitioning") < 0 // partitioning options can follow in the same clause, without a comma
+		return !c.Repartitions()
 	case ddl.Algorithm:
-		return isAlone(c) && (c.Name == "default" || c.Name == "inplace")
+		return c.IsOnly("algorithm", "default") || c.IsOnly("algorithm", "inplace")
 	case ddl.Lock:
-		return isAlone(c) && c.Name != "exclusive"
+		return c.IsOnly("lock", c.Name) && c.Name != "exclusive"
 	default:
 		return rebuilds(c)
 	}
 }
 
 // rebuilds reports whether a clause only rebuilds the table.
-func rebuilds(c ddl.Clause) bool {
-	s := c.Tokens
-	return (s.Is(0, "force") && len(s) == 1) || (s.Is(0, "engine") && isAlone(c) && s[len(s)-1].Lower() == "innodb")
-}
-
-// isAlone reports whether a clause consists of one option and its value.
-func isAlone(c ddl.Clause) bool { return len(c.Tokens) == c.Tokens.Skip(1, "=")+1 }
-
-// plainKeyParts reports whether the first parenthesized list in s contains only columns, and no
-// expressions. An index on an expression adds a hidden column, and the expression can fail for some
-// rows.
-func plainKeyParts(s sqltext.Tokens) bool {
-	open := s.Find(0, "(")
-	if open < 0 {
-		return false
-	}
-	parts := s[open+1 : max(open+1, s.SkipParentheses(open)-1)].Split(",")
-	return !slices.ContainsFunc(parts, func(part sqltext.Tokens) bool { return !part.At(0).IsName() })
-}
+func rebuilds(c ddl.Clause) bool { return c.IsOnly("force", "") || c.IsOnly("engine", "innodb") }

@@ -16,7 +16,9 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/table"
 	"github.com/phxsql/phxsql/internal/mysql/wire"
 	"github.com/phxsql/phxsql/internal/platform/display"
+	"github.com/phxsql/phxsql/internal/sql/ddl"
 	"github.com/phxsql/phxsql/internal/sql/sqltext"
+	"github.com/phxsql/phxsql/internal/sql/syntax"
 )
 
 // What MySQL refuses for encrypted tables.
@@ -168,7 +170,7 @@ func (p plainSet) programs(ctx context.Context, server *sqladmin.Client) (losses
 		if err != nil && !catalog.IsDropped(err) {
 			return nil, err
 		}
-		for _, reason := range p.refusedInProgram(program.Tokens(), id.Schema) {
+		for _, reason := range p.refusedInProgram(program.Outline(), id.Schema) {
 			losses = append(losses, api.EncryptionLoss{Object: id.String(), Reason: reason})
 		}
 	}
@@ -181,10 +183,10 @@ func (p plainSet) statements(ctx context.Context, db table.Queryer, seen []api.S
 		WHERE count_star > sum_errors AND LOWER(digest_text) REGEXP '`+suspectWords+`' ORDER BY 1, 2`,
 		nil, func(s *api.Statement) []any { return []any{&s.Schema, &s.Text} })
 	for _, s := range slices.Concat(recent, seen) {
-		t := sqltext.Tokenize(s.Text, sqltext.Mode{})
-		for _, reason := range p.refused(t, s.Schema) {
+		outline := syntax.ParseWhole(s.Text, sqltext.Mode{})
+		for _, reason := range p.refused(outline, s.Schema) {
 			if reason == noTemporaryLike {
-				if exact, err := isRewritable(ctx, db, t, s.Schema); err != nil {
+				if exact, err := isRewritable(ctx, db, outline, s.Schema); err != nil {
 					return nil, err
 				} else if !exact {
 					reason = noRewrite
@@ -200,13 +202,15 @@ func (p plainSet) statements(ctx context.Context, db table.Queryer, seen []api.S
 }
 
 // isRewritable reports whether the proxy can replace the LIKE of a temporary table in a session with default settings.
-func isRewritable(ctx context.Context, db table.Queryer, t sqltext.Tokens, schema string) (bool, error) {
-	_, source, ok := rewrite.TemporaryLike(t.Split(";")[0])
+func isRewritable(ctx context.Context, db table.Queryer, s *syntax.Statement, schema string) (bool, error) {
+	if s.Kind == syntax.Block && len(s.Branches) > 0 && len(s.Branches[0].Body) > 0 {
+		s = s.Branches[0].Body[0]
+	}
+	source, ok := s.Like()
 	if !ok {
 		return true, nil
 	}
-	qualifier, name, _ := source.QualifiedName(0)
-	rows, err := table.Strings(ctx, db, "SHOW CREATE TABLE "+table.Name{Schema: cmp.Or(qualifier, schema), Name: name}.Quoted())
+	rows, err := table.Strings(ctx, db, "SHOW CREATE TABLE "+table.Name{Schema: cmp.Or(source.Schema, schema), Name: source.Name}.Quoted())
 	if wire.IsServerError(err) { // the table has been dropped, or its name differs in case
 		return true, nil
 	} else if err != nil {
@@ -226,18 +230,14 @@ var dynamicSQL = []struct {
 }
 
 // refusedInProgram is like refused, for the definition of a stored program.
-func (p plainSet) refusedInProgram(t sqltext.Tokens, schema string) []string {
-	reasons := p.refused(t, schema)
-	var literals strings.Builder
-	prepares := false
-	for _, k := range t {
-		prepares = prepares || k.Is("prepare")
-		if k.Kind == sqltext.String {
-			literals.WriteString(k.Value())
-		}
+func (p plainSet) refusedInProgram(s *syntax.Statement, schema string) []string {
+	reasons := p.refused(s, schema)
+	if s.Unknown {
+		reasons = append(reasons, "it may be affected, because its body cannot be examined")
 	}
+	prepares, literals := s.Mentions("prepare"), strings.Join(slices.Collect(s.Strings()), "")
 	for _, d := range dynamicSQL {
-		if prepares && d.pattern.MatchString(literals.String()) && !slices.Contains(reasons, d.reason) {
+		if prepares && d.pattern.MatchString(literals) && !slices.Contains(reasons, d.reason) {
 			reasons = append(reasons, "its dynamic SQL may be affected: "+d.reason)
 		}
 	}
@@ -245,59 +245,43 @@ func (p plainSet) refusedInProgram(t sqltext.Tokens, schema string) []string {
 }
 
 // refused returns the reasons for which MySQL would refuse statements in a text once the plain tables are encrypted.
-func (p plainSet) refused(t sqltext.Tokens, schema string) (reasons []string) {
+func (p plainSet) refused(text *syntax.Statement, schema string) (reasons []string) {
 	temporary := map[table.Name]bool{}
-	for _, statement := range t.Split(";") {
-		for i := range statement {
-			if reason := p.refusal(statement[i:], schema, temporary); reason != "" && !slices.Contains(reasons, reason) {
-				reasons = append(reasons, reason)
-			}
+	for s := range text.All() {
+		if reason := p.refusal(s, schema, temporary); reason != "" && !slices.Contains(reasons, reason) {
+			reasons = append(reasons, reason)
 		}
 	}
 	return reasons
 }
 
-// refusal examines the statement that begins with the first token, if one does. The set temporary has the temporary tables
-// that earlier statements of the same text create, which are never encrypted; refusal adds to it.
-func (p plainSet) refusal(t sqltext.Tokens, schema string, temporary map[table.Name]bool) string {
-	nameAt := func(at int) (table.Name, int) {
-		qualifier, name, next := t.QualifiedName(at)
-		return folded(cmp.Or(qualifier, schema), name), next
+// refusal examines one statement. The set temporary has the temporary tables that earlier statements
+// of the same text create, which are never encrypted; refusal adds to it.
+func (p plainSet) refusal(s *syntax.Statement, schema string, temporary map[table.Name]bool) string {
+	d := s.DDL
+	if d == nil || d.Kind != ddl.Table {
+		return ""
 	}
-	isPlain := func(at int) (plain bool, next int) {
-		name, next := nameAt(at)
-		return p.willChange(name) && !temporary[name], next
-	}
+	isPlain := func(name table.Name) bool { return p.willChange(name) && !temporary[name] }
+	subject := folded(cmp.Or(d.Object().Schema, schema), d.Object().Name)
 	switch {
-	case t.Match(0, "create", "temporary", "table"):
-		created, next := nameAt(t.SkipIfExists(3))
-		defer func() { temporary[created] = true }() // the source can have the same name
-		next = t.Skip(next, "(")
-		if plain, _ := isPlain(next + 1); plain && t.Is(next, "like") {
+	case d.Verb == ddl.Create && d.Temporary:
+		defer func() { temporary[subject] = true }() // the source can have the same name
+		if source, ok := s.Like(); ok && isPlain(folded(cmp.Or(source.Schema, schema), source.Name)) {
 			return noTemporaryLike
 		}
-	case t.Is(0, "analyze"):
-		if plain, next := isPlain(t.Find(0, "table", "tables") + 1); plain && t.Match(next, "update", "histogram") {
-			return noHistogram
-		}
-	case t.Match(0, "create", "table"):
-		if _, next := isPlain(t.SkipIfExists(2)); namesSharedTablespace(t.From(next)) && t.Find(next, "select") < 0 {
-			return noTablespace
-		}
-	case t.Match(0, "alter", "table"):
-		if plain, next := isPlain(2); plain && namesSharedTablespace(t.From(next)) {
-			return noTablespace
-		}
+	case s.Histograms() == syntax.UpdatesHistograms && isPlain(subject):
+		return noHistogram
+	case namesSharedTablespace(s) && (d.Verb == ddl.Create || isPlain(subject)):
+		return noTablespace
 	}
 	return ""
 }
 
-// namesSharedTablespace reports whether the clauses of CREATE or ALTER TABLE put the table into a shared tablespace, without
-// an ENCRYPTION option.
-func namesSharedTablespace(t sqltext.Tokens) bool {
-	at := t.Find(0, "tablespace")
-	if at < 0 || t.Find(0, "encryption") >= 0 || t.Is(at-1, "discard", "import", "add", "drop", "column", "change", "modify") {
-		return false
-	}
-	return t.At(t.Skip(at+1, "=")).Lower() != "innodb_file_per_table"
+// namesSharedTablespace reports whether CREATE or ALTER TABLE puts the table into a shared
+// tablespace, without an ENCRYPTION option.
+func namesSharedTablespace(s *syntax.Statement) bool {
+	tablespace, named := s.TableOption("tablespace")
+	_, encrypts := s.TableOption("encryption")
+	return named && !encrypts && !strings.EqualFold(tablespace, "innodb_file_per_table")
 }

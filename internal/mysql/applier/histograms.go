@@ -17,6 +17,7 @@ import (
 	"github.com/phxsql/phxsql/internal/sql/charset"
 	"github.com/phxsql/phxsql/internal/sql/ddl"
 	"github.com/phxsql/phxsql/internal/sql/sqltext"
+	"github.com/phxsql/phxsql/internal/sql/syntax"
 )
 
 const (
@@ -49,24 +50,24 @@ func (h *Histograms) Analyze(ctx context.Context, executed string, q queryevent.
 	if err := h.server.Replica.AwaitExecuted(ctx, executed); err != nil {
 		return err
 	}
-	d, tokens := q.DDL(), sqltext.Tokenize(q.Text, q.Mode)
-	if !tokens.Is(d.Next, "update", "drop") {
+	s := syntax.ParseWhole(q.Text, q.Mode)
+	if s.Histograms() == syntax.KeepsHistograms {
 		if skips, err := h.skipsStatistics(ctx, q); err != nil || !skips {
 			return err
 		}
 	}
 	replica := h.server.Replica
-	if tokens.Is(d.Next, "drop") {
+	if s.Histograms() == syntax.DropsHistograms {
 		defer replica.blockers.Watch(ctx, replicating, replica.tolerateReaders)()
-		return h.attempt(ctx, q, tokens, true)
+		return h.attempt(ctx, q, s.Text(), true)
 	}
-	return replica.precedence.runOptional(ctx, func(ctx context.Context) error { return h.attempt(ctx, q, tokens, false) })
+	return replica.precedence.runOptional(ctx, func(ctx context.Context) error { return h.attempt(ctx, q, s.Text(), false) })
 }
 
 // attempt executes a logged statement, and repeats it after temporary failures.
-func (h *Histograms) attempt(ctx context.Context, q queryevent.Query, tokens sqltext.Tokens, required bool) error {
+func (h *Histograms) attempt(ctx context.Context, q queryevent.Query, text string, required bool) error {
 	for began := time.Now(); ; {
-		err := h.execute(ctx, func(ctx context.Context, conn *sql.Conn) error { return replay(ctx, conn, q, tokens) })
+		err := h.execute(ctx, func(ctx context.Context, conn *sql.Conn) error { return replay(ctx, conn, q, text) })
 		busy, altering := errors.Is(err, sqladmin.ErrBusy), h.server.Life.Altering()
 		switch {
 		case busy && altering && required && h.Interrupt != nil:
@@ -123,7 +124,7 @@ func cacheIsOutdated(ctx context.Context, conn *sql.Conn, name table.Name) (bool
 }
 
 // replay executes a logged statement with the settings that decide how it is parsed.
-func replay(ctx context.Context, conn *sql.Conn, q queryevent.Query, tokens sqltext.Tokens) error {
+func replay(ctx context.Context, conn *sql.Conn, q queryevent.Query, text string) error {
 	var modes []string
 	if q.Mode.ANSIQuotes {
 		modes = append(modes, "ANSI_QUOTES")
@@ -141,7 +142,7 @@ func replay(ctx context.Context, conn *sql.Conn, q queryevent.Query, tokens sqlt
 	if err := table.Exec(ctx, conn, settings...); err != nil {
 		return err
 	}
-	return histogram.Analyze(ctx, conn, tokens.Join())
+	return histogram.Analyze(ctx, conn, text)
 }
 
 // Refresh updates the histograms with AUTO UPDATE. Call it after a replay that no master can be copied from.

@@ -12,6 +12,7 @@ import (
 	"github.com/phxsql/phxsql/internal/platform/retry"
 	"github.com/phxsql/phxsql/internal/platform/telemetry"
 	"github.com/phxsql/phxsql/internal/sql/sqltext"
+	"github.com/phxsql/phxsql/internal/sql/syntax"
 )
 
 const (
@@ -103,7 +104,7 @@ func (w *readerWatch) end(ctx context.Context, readers []uint32, limit time.Dura
 		case p.State != sqladmin.StateFlush:
 		case p.User == "system user":
 			reason = flushReason
-		case sqltext.Head(p.Statement, sqltext.Mode{}, 1).Is(0, "flush"):
+		case syntax.HeadingOf(p.Statement, sqltext.Mode{}).Is("flush"):
 			attrs = []any{"flush", fmt.Sprintf("FLUSH TABLES of the user %s (connection %d)", p.User, id)}
 		}
 	}

@@ -68,10 +68,10 @@ func ParseSQLMode(value string) (uint64, error) {
 	return bits, nil
 }
 
-// Tokens splits the statement into tokens, using the execution's sql_mode and character set.
-func (e *Execution) Tokens() sqltext.Tokens {
+// Mode returns the mode in which the server reads Text.
+func (e *Execution) Mode() sqltext.Mode {
 	st := queryStatus{sqlMode: e.SQLMode, client: binary.LittleEndian.AppendUint16(nil, e.Collations[0])}
-	return sqltext.Tokenize(string(e.Text), st.mode())
+	return st.mode()
 }
 
 // Validate returns an error if the execution cannot be encoded in a query event.

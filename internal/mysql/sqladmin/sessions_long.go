@@ -14,6 +14,7 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/table"
 	"github.com/phxsql/phxsql/internal/sql/ddl"
 	"github.com/phxsql/phxsql/internal/sql/sqltext"
+	"github.com/phxsql/phxsql/internal/sql/syntax"
 )
 
 const (
@@ -85,8 +86,7 @@ func (s *Sessions) LongOperations(ctx context.Context) (list []LongOperation, er
 			o.Blocked = (waits || t.waits) && o.Seconds >= int64(blockedAfter.Seconds())
 		}
 		if o.Rows > 0 || o.Origin != OfClient || ddl.ParseText(text, sqltext.Mode{}).MayRebuild() {
-			lexer := sqltext.NewLexer(text, sqltext.Mode{})
-			o.Verb = strings.ToUpper(lexer.Next().Text)
+			o.Verb = strings.ToUpper(syntax.HeadingOf(text, sqltext.Mode{}).Verb)
 			list = append(list, o)
 		}
 		return nil

@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/phxsql/phxsql/internal/sql/sqltext"
+	"github.com/phxsql/phxsql/internal/sql/syntax"
 )
 
 var (
@@ -51,9 +52,8 @@ func (s *Sessions) Oversized(ctx context.Context, rows int) ([]uint32, error) {
 		if listedTransaction.MatchString(statement) {
 			quoted = true
 		}
-		lexer := sqltext.NewLexer(statement, sqltext.Mode{})
-		first := lexer.Next()
-		if large[id] && client && !committingState.MatchString(state) && !first.Is("alter", "drop", "rename", "truncate", "optimize") {
+		heading := syntax.HeadingOf(statement, sqltext.Mode{})
+		if large[id] && client && !committingState.MatchString(state) && !heading.Is("alter", "drop", "rename", "truncate", "optimize") {
 			ids = append(ids, id)
 		}
 		return err

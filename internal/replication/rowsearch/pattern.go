@@ -6,7 +6,6 @@ import (
 	"strings"
 
 	"github.com/phxsql/phxsql/internal/sql/ddl"
-	"github.com/phxsql/phxsql/internal/sql/sqltext"
 )
 
 // Pattern selects tables by their qualified name. In shop.order_*, the character * stands for any
@@ -30,9 +29,8 @@ type split struct{ schema, table func(written string) bool }
 func ParsePattern(text string) Pattern {
 	p := Pattern{names: []string{text}}
 	if strings.Contains(text, "`") {
-		tokens := sqltext.Tokenize(text, sqltext.Mode{})
-		if schema, name, next := tokens.QualifiedName(0); next == len(tokens) {
-			p.names = append(p.names, schema+"."+name)
+		if n, ok := ddl.ParseName(text); ok {
+			p.names = append(p.names, n.Schema+"."+n.Name)
 		}
 	} else if strings.ContainsAny(text, "*?") {
 		p.exact = compileWildcards("s", text)

@@ -7,6 +7,7 @@ import (
 
 	"github.com/phxsql/phxsql/internal/sql/ddl"
 	"github.com/phxsql/phxsql/internal/sql/sqltext"
+	"github.com/phxsql/phxsql/internal/sql/syntax"
 )
 
 // Effect is what a logged statement may have done to a table.
@@ -26,14 +27,15 @@ type Effect struct {
 // Statement is a parsed statement from the log.
 type Statement struct {
 	schema string
+	writes bool // it is DML, which can also change a table that it only reads, through a trigger or a function
 	// parses holds one parsed form of the statement for each sql_mode that can affect parsing.
 	parses []parse
 }
 
 // parse is a statement as the server parses it under one sql_mode.
 type parse struct {
-	tokens sqltext.Tokens
-	ddl    ddl.Statement
+	references []syntax.Reference
+	ddl        ddl.Statement // its names are qualified
 }
 
 // ParseStatement parses a statement that ran with the given default schema.
@@ -42,12 +44,12 @@ func ParseStatement(schema, text string) Statement {
 	if strings.ContainsAny(text, `"\`) {
 		modes = append(modes, sqltext.Mode{ANSIQuotes: true}, sqltext.Mode{NoBackslashEscapes: true}, sqltext.Mode{ANSIQuotes: true, NoBackslashEscapes: true})
 	}
-	s := Statement{schema: schema}
+	heading := syntax.HeadingOf(text, sqltext.Mode{})
+	s := Statement{schema: schema, writes: heading.IsWrite() || heading.Is("with")}
 	for _, mode := range modes {
-		tokens := sqltext.Tokenize(text, mode)
-		d := ddl.Parse(tokens)
+		d := ddl.ParseHead(text, mode, len(text))
 		d.Resolve(schema, nil)
-		s.parses = append(s.parses, parse{tokens, d})
+		s.parses = append(s.parses, parse{syntax.ParseWhole(text, mode).References(), d})
 	}
 	return s
 }
@@ -83,23 +85,17 @@ func (s Statement) effect(matches func(ddl.Name) bool) Effect {
 			e.add(d)
 		case s.mentions(r, matches):
 			e.Mentioned = true
-			e.Written = e.Written || r.tokens.Is(0, "insert", "replace", "update", "delete", "with")
+			e.Written = e.Written || s.writes
 		}
 	}
 	return e
 }
 
-// mentions reports whether the statement may refer to a table for which matches returns true. It
-// treats every identifier as a possible table name, so a column with the same name also counts.
+// mentions reports whether the statement may refer to a table for which matches returns true.
 func (s Statement) mentions(r parse, matches func(ddl.Name) bool) bool {
-	for i := r.ddl.Keyword + 1; i < len(r.tokens); {
-		in, name, next := r.tokens.QualifiedName(i)
-		if next > i && matches(ddl.Name{Schema: cmp.Or(in, s.schema), Name: name}) {
-			return true
-		}
-		i = max(next, i+1)
-	}
-	return false
+	return slices.ContainsFunc(r.references, func(n syntax.Reference) bool {
+		return n.Kind == ddl.Table && matches(ddl.Name{Schema: cmp.Or(n.Schema, s.schema), Name: n.Name})
+	})
 }
 
 // add records the effect of DDL that changes the table.

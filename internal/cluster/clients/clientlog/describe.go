@@ -17,6 +17,7 @@ import (
 	"github.com/phxsql/phxsql/internal/proxy"
 	"github.com/phxsql/phxsql/internal/replication/journal"
 	"github.com/phxsql/phxsql/internal/sql/sqltext"
+	"github.com/phxsql/phxsql/internal/sql/syntax"
 	"github.com/phxsql/phxsql/paxos"
 )
 
@@ -188,7 +189,7 @@ func accessText(s *sqltext.Statement, v logtext.Validity, afterSecret bool) rowd
 func outcomes(command api.ClientRecord, statements []sqltext.Statement, results int) iter.Seq2[int, api.ClientRecord] {
 	failed, last := min(results, len(statements)-1), min(results, len(statements)-1)
 	// A procedure has any number of results, so the statement that has failed can be an earlier one.
-	call := slices.IndexFunc(statements, func(s sqltext.Statement) bool { return s.Verb.Is("call", "execute") })
+	call := slices.IndexFunc(statements, func(s sqltext.Statement) bool { return syntax.Begins(&s, "call", "execute") })
 	if call >= 0 {
 		failed = min(failed, call)
 	}

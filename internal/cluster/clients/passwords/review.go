@@ -2,6 +2,7 @@ package passwords
 
 import (
 	"context"
+	"slices"
 	"time"
 
 	"github.com/phxsql/phxsql/internal/cluster/peers"
@@ -10,7 +11,8 @@ import (
 	"github.com/phxsql/phxsql/internal/platform/telemetry"
 	"github.com/phxsql/phxsql/internal/proxy/authcache"
 	"github.com/phxsql/phxsql/internal/replication/journal"
-	"github.com/phxsql/phxsql/internal/sql/sqltext"
+	"github.com/phxsql/phxsql/internal/sql/ddl"
+	"github.com/phxsql/phxsql/internal/sql/syntax"
 	"github.com/phxsql/phxsql/paxos"
 )
 
@@ -30,7 +32,7 @@ const reviewPause = 250 * time.Millisecond
 
 // Observe must be called for each statement in the log. It does not block.
 func (p *Shared) Observe(s journal.Statement) {
-	if p.cache == nil || !sqltext.Head(s.Text, s.Mode, 2).Is(1, "user", "role", "password") {
+	if h := syntax.HeadingOf(s.Text, s.Mode); p.cache == nil || (h.Defines != ddl.Account && h.Object != "password") {
 		return
 	}
 	if users, all := possibleUsers(s.Query); all {
@@ -40,18 +42,14 @@ func (p *Shared) Observe(s journal.Statement) {
 	}
 }
 
-// possibleUsers returns the words and strings of an account statement, which include its user names. It sets all if the
-// statement has no name for an account, or names an anonymous one, to which any user name can log in.
+// possibleUsers returns the user names in an account statement. It sets all if the statement has no
+// name for an account, or names an anonymous one, to which any user name can log in.
 func possibleUsers(q queryevent.Query) (users []string, all bool) {
-	tokens := sqltext.Tokenize(q.Text, q.Mode)
-	for i, t := range tokens {
-		value := t.Value()
-		if t.Is("current_user") || tokens.Match(i, "user", "(") || (value == "" && tokens.Is(i-1, "user", "exists", "for", "to", ",")) {
-			return nil, true
-		}
-		users = append(users, q.ToUTF8(value))
+	s := ddl.ParseAccounts(q.Text, q.Mode)
+	for _, account := range slices.Concat(s.Accounts, s.NewNames) {
+		users = append(users, q.ToUTF8(account.User))
 	}
-	return users, false
+	return users, s.Unknown || slices.Contains(users, "")
 }
 
 // runReviews compares the cache with the accounts after each change of either, until ctx is canceled.

@@ -13,6 +13,7 @@ import (
 	"github.com/phxsql/phxsql/internal/proxy/programs"
 	"github.com/phxsql/phxsql/internal/proxy/statement"
 	"github.com/phxsql/phxsql/internal/sql/sqltext"
+	"github.com/phxsql/phxsql/internal/sql/syntax"
 )
 
 // maxMarks limits the marks. At the limit, one mark for all tables takes the place of each new one.
@@ -85,13 +86,13 @@ func (k *Keeper) Note(script *sqltext.Script, schema string) {
 	}
 	for i := range script.Statements {
 		switch s := &script.Statements[i]; {
-		case s.Verb.Is("use"):
-			schema = s.Head(2).At(1).Value()
-		case s.Verb.Is("execute"):
+		case syntax.Begins(s, "use"):
+			schema, _ = syntax.Target(s)
+		case syntax.Begins(s, "execute"):
 			k.marks.add(tableMark(schema, ""))
-		case s.Verb.Is("insert", "replace", "load"):
-			target := targetOf(s)
-			k.marks.add(tableMark(cmp.Or(target.Schema, schema), target.Name))
+		case syntax.Begins(s, "insert", "replace", "load"):
+			qualifier, name := syntax.Target(s)
+			k.marks.add(tableMark(cmp.Or(qualifier, schema), name))
 		}
 	}
 	for key, traits := range k.o.Programs().Invoked(script, programs.InsertsRows|programs.Executes) {
@@ -100,19 +101,6 @@ func (k *Keeper) Note(script *sqltext.Script, schema string) {
 			k.marks.add(tableMark(schema, ""))
 		}
 	}
-}
-
-// targetOf returns the table of an INSERT, REPLACE or LOAD statement.
-func targetOf(s *sqltext.Statement) (target table.Name) {
-	const insertHead, loadHead = 7, 16 // the tokens up to the end of the table's name
-	head := s.Head(insertHead)
-	at := head.SkipAny(1, "low_priority", "high_priority", "delayed", "ignore", "into")
-	if s.Verb.Is("load") {
-		head = s.Head(loadHead)
-		at = head.Find(0, "table") + 1
-	}
-	target.Schema, target.Name, _ = head.QualifiedName(at)
-	return target
 }
 
 // tableMark returns the mark of a table. A name in another character set than UTF-8 cannot be looked

@@ -13,7 +13,7 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/table"
 	"github.com/phxsql/phxsql/internal/mysql/wire"
 	"github.com/phxsql/phxsql/internal/proxy/programs"
-	"github.com/phxsql/phxsql/internal/proxy/statement"
+	"github.com/phxsql/phxsql/internal/sql/ddl"
 	"github.com/phxsql/phxsql/internal/sql/sqltext"
 )
 
@@ -115,10 +115,10 @@ func (s *session) examine(ctx context.Context, name table.Name) (t numbered, oth
 		others, err = s.names(ctx, "information_schema.view_table_usage WHERE view_schema = ? AND view_name = ?", name.Schema, name.Name)
 		return t, others, err
 	}
-	definition := sqltext.Tokenize(rows[0][1], sqltext.Mode{})
-	t = numbered{name: name, column: statement.AutoIncrementOf(definition).Name}
-	if option := definition.Find(0, "auto_increment"); option >= 0 {
-		t.next, err = strconv.ParseUint(definition.At(option+2).Value(), 10, 64)
+	definition := ddl.ParseShownTable(rows[0][1])
+	t = numbered{name: name, column: definition.AutoIncrementColumn()}
+	if definition.NextID != "" {
+		t.next, err = strconv.ParseUint(definition.NextID, 10, 64)
 	}
 	return t, nil, err
 }

@@ -121,7 +121,7 @@ func (m *Monitor) measure(ctx context.Context, s State) (r Report, err error) {
 	}
 	alter, appliers := splitAlter(appliers)
 	if s.Alter != nil {
-		op := describeStatement(s.Alter.Tokens(), s.Alter.Schema)
+		op := describeStatement(string(s.Alter.Text), s.Alter.Mode(), s.Alter.Schema)
 		op.Elapsed = api.Seconds(time.Since(m.alterSince))
 		op.Progress = progress(alter.Completed, alter.Estimated)
 		op.Waiting = alter.WaitsForLock

@@ -2,6 +2,7 @@ package backlog
 
 import (
 	"cmp"
+	"slices"
 	"strings"
 	"unicode"
 	"unicode/utf8"
@@ -9,6 +10,7 @@ import (
 	"github.com/phxsql/phxsql/internal/admin/api"
 	"github.com/phxsql/phxsql/internal/sql/ddl"
 	"github.com/phxsql/phxsql/internal/sql/sqltext"
+	"github.com/phxsql/phxsql/internal/sql/syntax"
 )
 
 const (
@@ -18,17 +20,16 @@ const (
 
 // describeStatement returns the type of a statement and its table. It includes the SQL text only
 // for DDL on tables, because other statements may contain passwords outside of string literals.
-func describeStatement(s sqltext.Tokens, schema string) api.Operation {
-	s = s[:min(len(s), maxTokens)]
-	d := ddl.Parse(s)
-	op := api.Operation{Kind: kindOf(s.At(0), s.At(max(d.Keyword, 1)))}
+func describeStatement(text string, mode sqltext.Mode, schema string) api.Operation {
+	d := ddl.ParseHead(text, mode, maxTokens)
+	op := api.Operation{Kind: kindOf(syntax.HeadingOf(text, mode))}
 	if d.Kind != ddl.Table && d.Kind != ddl.Index {
 		return op
 	}
 	// Omit the text of CREATE TABLE. In the binary log, CREATE TABLE ... SELECT names each column
 	// after its expression, so column names can contain literals.
 	if !d.Is(ddl.Create, ddl.Table) {
-		op.Statement = printable(withoutLiterals(s))
+		op.Statement = printable(ddl.WithoutStrings(text, mode, maxTokens))
 	}
 	if t := d.Table(); t.Name != "" {
 		op.Table = tableText(cmp.Or(t.Schema, schema), t.Name)
@@ -36,35 +37,19 @@ func describeStatement(s sqltext.Tokens, schema string) api.Operation {
 	return op
 }
 
+// shownObjects are the words after a verb that are part of a statement's type.
+var shownObjects = strings.Fields("table tables index database schema tablespace user view trigger procedure function event")
+
 // kindOf joins the keywords that name a type of statement.
-func kindOf(verb, object sqltext.Token) string {
-	if verb.Kind != sqltext.Word {
+func kindOf(h syntax.Heading) string {
+	if h.Verb == "" {
 		return "statement"
 	}
-	kind := verb.Text
-	if object.Is("table", "tables", "index", "database", "schema", "tablespace", "user", "view", "trigger", "procedure", "function", "event") {
-		kind += " " + object.Text
+	kind := h.Verb
+	if slices.Contains(shownObjects, h.Object) {
+		kind += " " + h.Object
 	}
 	return printable(strings.ToUpper(kind))
-}
-
-// withoutLiterals joins tokens, with ? for each string and each hexadecimal or bit literal.
-func withoutLiterals(s sqltext.Tokens) string {
-	var b strings.Builder
-	for i, t := range s {
-		if i > 0 && t.From > s[i-1].To() {
-			b.WriteByte(' ')
-		}
-		if t.Kind == sqltext.String || (t.Kind == sqltext.Number && strings.ContainsAny(t.Text, "xb")) {
-			b.WriteByte('?')
-		} else {
-			b.WriteString(t.Text)
-		}
-	}
-	if len(s) == maxTokens {
-		b.WriteString("...")
-	}
-	return b.String()
 }
 
 func tableText(schema, name string) string {

@@ -26,7 +26,7 @@ func TestStatementsAreDescribedWithoutLiterals(t *testing.T) {
 		"SET PASSWORD = 'pw'": {Kind: "SET"},
 		"":                    {Kind: "statement"},
 	} {
-		if got := describeStatement(sqltext.Tokenize(text, sqltext.Mode{}), "d"); got != want {
+		if got := describeStatement(text, sqltext.Mode{}, "d"); got != want {
 			t.Errorf("%q:\n got %#v\nwant %#v", text, got, want)
 		}
 	}
@@ -36,7 +36,7 @@ func FuzzDescribeStatement(f *testing.F) {
 	f.Add("ALTER TABLE `\u202e` ADD c INT" + strings.Repeat(", ADD é INT", 99))
 	f.Add("CREATE INDEX")
 	f.Fuzz(func(t *testing.T, text string) {
-		op := describeStatement(sqltext.Tokenize(text, sqltext.Mode{}), text)
+		op := describeStatement(text, sqltext.Mode{}, text)
 		for _, s := range []string{op.Kind, op.Statement, op.Table} {
 			if !utf8.ValidString(s) || utf8.RuneCountInString(s) > maxText || strings.ContainsFunc(s, func(r rune) bool { return !unicode.IsPrint(r) }) {
 				t.Errorf("%q yields %q", text, s)

@@ -11,7 +11,6 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/gtid"
 	"github.com/phxsql/phxsql/internal/mysql/queryevent"
 	"github.com/phxsql/phxsql/internal/mysql/rowevent"
-	"github.com/phxsql/phxsql/internal/sql/sqltext"
 )
 
 const (
@@ -83,7 +82,7 @@ func (in *inspector) inspect(events io.Reader, always bool) (*transaction, error
 	}
 	t := &transaction{gtid: begin.GTID, cause: api.CauseLargeTransaction, long: long}
 	if q, ok := queryevent.Parse(rest); statement && ok {
-		t.cause, t.op = api.CauseStatement, describeStatement(sqltext.Head(q.Text, q.Mode, maxTokens), q.Schema)
+		t.cause, t.op = api.CauseStatement, describeStatement(q.Text, q.Mode, q.Schema)
 	} else {
 		t.op, t.changes = in.countRows(n, events, begin.Length)
 	}

@@ -12,6 +12,7 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/sqladmin"
 	"github.com/phxsql/phxsql/internal/sql/fingerprint"
 	"github.com/phxsql/phxsql/internal/sql/sqltext"
+	"github.com/phxsql/phxsql/internal/sql/syntax"
 	"github.com/phxsql/phxsql/paxos"
 )
 
@@ -61,7 +62,7 @@ func (c *sessionCache) addDigests(ctx context.Context, list []api.ActiveSession,
 	}
 	texts, err := c.server.RunningTexts(ctx, slices.Collect(maps.Keys(lacking)))
 	for id, text := range texts {
-		if sent := current[id].Text; sqltext.Head(sent, sqltext.Mode{}, 1).Is(0, "call") && len(sent) < sqladmin.MaxStatement {
+		if sent := current[id].Text; syntax.HeadingOf(sent, sqltext.Mode{}).Is("call") && len(sent) < sqladmin.MaxStatement {
 			text = sent // the process list shows a statement of the procedure
 		}
 		if p, err := fingerprint.Parse(text); err == nil {

@@ -120,32 +120,17 @@ var (
 
 // clauseRisk classifies one clause of ALTER TABLE. Only the listed forms count as harmless.
 func clauseRisk(c ddl.Clause, mayCopy bool) risk {
-	has := func(words ...string) bool {
-		return slices.ContainsFunc(c.Tokens, func(t sqltext.Token) bool { return t.Is(words...) })
-	}
-	// Do not look for harmless keywords in a clause that adds a column. In ADD (...), such a clause
-	// starts with the column's name, which could be mistaken for one of those keywords.
-	harmlessOption := c.Op != ddl.AddColumn && c.Tokens.Is(0, harmlessKeywords...)
-	switch {
-	case slices.Contains(harmlessOps, c.Op), harmlessOption:
+	switch column := c.Column(); {
+	case slices.Contains(harmlessOps, c.Op), slices.Contains(harmlessKeywords, c.Keyword()):
 		return riskNone
-	case has("as") || hasExpressionDefault(c.Tokens):
+	case column.Generated, column.DefaultExpression:
 		return riskExpression
-	case has("primary", "key", "auto_increment", "serial"):
+	case column.Key, column.AutoIncrement:
 		return riskValues
-	case (c.Op == ddl.AddColumn || c.Op == ddl.AlterColumn) && !has("current_timestamp", "now", "localtime", "localtimestamp"):
+	case (c.Op == ddl.AddColumn || c.Op == ddl.AlterColumn) && !column.ReadsClock:
 		return riskNone // a constant default
 	case (c.Op == ddl.AddColumn || c.Op == ddl.ModifyColumn) && !mayCopy:
 		return riskNone // values are converted only if the table is copied
 	}
 	return riskValues
-}
-
-func hasExpressionDefault(c sqltext.Tokens) bool {
-	for i := range c {
-		if c.Is(i, "default") && c.Is(i+1, "(") {
-			return true
-		}
-	}
-	return false
 }

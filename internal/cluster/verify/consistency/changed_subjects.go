@@ -7,7 +7,7 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/queryevent"
 	"github.com/phxsql/phxsql/internal/sql/ddl"
 	"github.com/phxsql/phxsql/internal/sql/schema"
-	"github.com/phxsql/phxsql/internal/sql/sqltext"
+	"github.com/phxsql/phxsql/internal/sql/syntax"
 )
 
 // subject is a schema object or account that a statement may have changed. Its schema and name have
@@ -57,15 +57,15 @@ func subjectsOf(q queryevent.Query) (list []subject) {
 // maxName is the greatest number of characters in the name of an account or another object.
 const maxName = 64
 
-// mentioned takes each token of a statement that could be a name for a subject of the given kind.
-// That needs no grammar of account statements, and a token that names nothing selects no rows.
+// mentioned takes each word of a statement that could be a name for a subject of the given kind.
+// That needs no grammar of GRANT, and a word that names nothing selects no rows.
 func mentioned(kind ddl.Kind, q queryevent.Query) (list []subject) {
-	for _, t := range sqltext.Tokenize(q.Text, q.Mode) {
-		if t.Is("current_user") {
-			return []subject{{kind: kind}}
-		}
-		name := strings.TrimSpace(q.ToUTF8(t.Value()))
-		if t.Kind != sqltext.Symbol && utf8.RuneCountInString(name) <= maxName {
+	s := syntax.ParseWhole(q.Text, q.Mode)
+	if s.Mentions("current_user") {
+		return []subject{{kind: kind}}
+	}
+	for _, value := range s.Values() {
+		if name := strings.TrimSpace(q.ToUTF8(value)); utf8.RuneCountInString(name) <= maxName {
 			list = append(list, subject{kind: kind, name: scopeName(name)})
 		}
 	}

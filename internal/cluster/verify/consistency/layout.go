@@ -3,10 +3,10 @@ package consistency
 import (
 	"context"
 	"slices"
-	"strconv"
 	"strings"
 
 	"github.com/phxsql/phxsql/internal/mysql/table"
+	"github.com/phxsql/phxsql/internal/sql/ddl"
 	"github.com/phxsql/phxsql/internal/sql/sqltext"
 )
 
@@ -44,58 +44,37 @@ func readLayout(ctx context.Context, s Session, d table.Definition) (layout, err
 	if err != nil {
 		return layout{}, err
 	}
-	create, l := shown["Create Table"], layout{details: map[string]string{}}
-	tokens := sqltext.Tokenize(create, sqltext.Mode{})
-	open := tokens.Find(0, "(")
-	if open < 0 || tokens.SkipParentheses(open) < open+2 {
-		return l, nil
-	}
+	t, l := ddl.ParseShownTable(shown["Create Table"]), layout{details: map[string]string{}}
 	withSRID := map[string]bool{}
-	for _, clause := range tokens[open+1 : tokens.SkipParentheses(open)-1].Split(",") {
-		key := clause.Skip(clause.Skip(clause.Skip(0, "unique"), "spatial"), "fulltext")
-		name := clause.At(key + 1).Value()
+	for _, c := range t.Columns {
+		withSRID[c.Name] = c.HasSRID
+		if c.Type == "timestamp" && c.DefaultString != "" {
+			l.details["default of column "+c.Name] = c.DefaultString
+		}
+	}
+	for _, key := range t.Keys {
 		switch {
-		case clause.At(0).Kind == sqltext.Quoted:
-			column := clause.At(0).Value()
-			withSRID[column] = clause.Find(1, "srid") > 0
-			if value := clause.At(clause.Find(1, "default") + 1); clause.Is(1, "timestamp") && value.Kind == sqltext.String {
-				l.details["default of column "+column] = value.Text
+		case key.Op == ddl.AddSearchIndex && !key.Spatial:
+			l.fullText, l.details["index "+key.Name] = true, key.Parser
+		case key.Spatial && !withSRID[key.Parts[0].Column]: // the optimizer never uses a SPATIAL index on a column without an SRID
+		case key.Op == ddl.AddIndex, key.Op == ddl.AddUniqueKey, key.Spatial:
+			x := index{name: key.Name, unique: key.Op == ddl.AddUniqueKey, spatial: key.Spatial}
+			for _, part := range key.Parts {
+				x.parts = append(x.parts, partOf(part, t.Text, d))
 			}
-		case !clause.Is(key, "key"):
-		case clause.Is(0, "fulltext"):
-			l.fullText, l.details["index "+name] = true, ""
-			if i := clause.Find(0, "parser"); i > 0 {
-				l.details["index "+name] = clause.At(i + 1).Value()
-			}
-		default:
-			x := index{name: name, unique: clause.Is(0, "unique"), spatial: clause.Is(0, "spatial")}
-			for _, part := range clause[key+3 : clause.SkipParentheses(key+2)-1].Split(",") {
-				x.parts = append(x.parts, parsePart(create, part, d))
-			}
-			if !x.spatial || withSRID[x.parts[0].column.Name] { // the optimizer never uses a SPATIAL index on a column without an SRID
-				l.indexes = append(l.indexes, x)
-			}
+			l.indexes = append(l.indexes, x)
 		}
 	}
 	return l, nil
 }
 
-// parsePart parses one key part of an index definition. The forms are `column`, `column`(length),
-// (expression) and (cast(expression as type array)).
-func parsePart(create string, part sqltext.Tokens, d table.Definition) (p indexPart) {
-	if !part.Is(0, "(") {
-		p.column.Name = part.At(0).Value()
-		if i := slices.IndexFunc(d.Columns, func(c table.Column) bool { return strings.EqualFold(c.Name, p.column.Name) }); i >= 0 {
-			p.column = d.Columns[i]
-		}
-		p.value = sqltext.Name(p.column.Name)
-		p.prefix, _ = strconv.Atoi(part.At(2).Text) // 0 if there is no prefix length
-		return p
+func partOf(part ddl.KeyPart, create string, d table.Definition) indexPart {
+	if part.Column == "" {
+		return indexPart{value: part.Expression(create), multi: part.MultiValued}
 	}
-	part = part[:part.SkipParentheses(0)]
-	if part.Match(0, "(", "cast", "(") && part.Find(3, "array") > 0 {
-		part, p.multi = part[3:part.Find(3, "as")], true
+	column := table.Column{Name: part.Column}
+	if i := slices.IndexFunc(d.Columns, func(c table.Column) bool { return strings.EqualFold(c.Name, part.Column) }); i >= 0 {
+		column = d.Columns[i]
 	}
-	p.value = create[part[0].From:part[len(part)-1].To()]
-	return p
+	return indexPart{column: column, value: sqltext.Name(column.Name), prefix: part.Prefix}
 }

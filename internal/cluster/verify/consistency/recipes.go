@@ -11,6 +11,7 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/catalog"
 	"github.com/phxsql/phxsql/internal/mysql/table"
 	"github.com/phxsql/phxsql/internal/mysql/wire"
+	"github.com/phxsql/phxsql/internal/sql/ddl"
 	"github.com/phxsql/phxsql/internal/sql/schema"
 	"github.com/phxsql/phxsql/internal/sql/sqltext"
 )
@@ -164,9 +165,7 @@ func objectStatements(ctx context.Context, s Session, id catalog.ID) ([]string, 
 	statements := o.Statements()
 	if id.Kind == catalog.Event {
 		create := &statements[len(statements)-2]
-		tokens, e := sqltext.Tokenize(*create, o.Mode()), sqltext.Editor{Text: *create}
-		e.InsertAfter(tokens.At(tokens.Find(0, "disable")), " ON REPLICA")
-		*create = e.String()
+		*create = ddl.DisabledOnReplica(*create, o.Mode())
 	}
 	return slices.Concat([]string{id.Drop()}, statements), nil
 }

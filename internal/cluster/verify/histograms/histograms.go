@@ -19,7 +19,7 @@ import (
 	"github.com/phxsql/phxsql/internal/platform/retry"
 	"github.com/phxsql/phxsql/internal/platform/telemetry"
 	"github.com/phxsql/phxsql/internal/replication/journal"
-	"github.com/phxsql/phxsql/internal/sql/sqltext"
+	"github.com/phxsql/phxsql/internal/sql/syntax"
 	"github.com/phxsql/phxsql/paxos"
 )
 
@@ -98,7 +98,7 @@ func (c *Copier) page(ctx context.Context, offset int) ([]histogram.Version, err
 
 // Observe must be called for each statement in the log. It does not block.
 func (c *Copier) Observe(s journal.Statement) {
-	if sqltext.Head(s.Text, s.Mode, 1).Is(0, "analyze") {
+	if syntax.HeadingOf(s.Text, s.Mode).Is("analyze") {
 		c.analyzed.Send()
 	}
 }
