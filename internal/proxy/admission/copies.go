@@ -150,14 +150,6 @@ func hasExpression(column sqltext.Tokens) bool {
 	return false
 }
 
-// likeSource returns the table that a CREATE TABLE ... LIKE copies.
-func likeSource(create *syntax.Statement) (source syntax.Name, ok bool) {
-	if t := create.Tokens; len(create.Tables) < 2 || !t.Is(t.Skip(create.DDL.Next, "("), "like") {
-		return source, false
-	}
-	return create.Tables[1].Name, true
-}
-
 // checkCreateTableLike refuses a CREATE TABLE ... LIKE that would not replicate exactly. This can happen if
 // the source table is temporary. The server then logs the output of SHOW CREATE TABLE instead of
 // the statement. Followers parse that output with the client's sql_mode and character set, which

@@ -87,7 +87,7 @@ func sourcesOf(create *syntax.Statement) []syntax.Name {
 	for t := range create.AllTables(syntax.Reads) {
 		names = append(names, t.Name)
 	}
-	if source, ok := likeSource(create); ok {
+	if source, ok := create.Like(); ok {
 		names = append(names, source)
 	}
 	if create.Unknown {

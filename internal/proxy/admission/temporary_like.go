@@ -126,7 +126,7 @@ func (r *likeReplacer) create(t sqltext.Tokens) (string, error) {
 	if !ok {
 		return "", nil
 	}
-	source, ok := likeSource(syntax.Parse(t))
+	source, ok := syntax.Parse(t).Like()
 	if !ok || r.temporary[strings.ToLower(source.Name)] {
 		return "", nil
 	}

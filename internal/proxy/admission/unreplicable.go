@@ -171,7 +171,7 @@ func (r *review) statement(t sqltext.Tokens) error {
 		r.temporaries[d.Object().Name] = syntax.Parse(t)
 	case d.Is(ddl.Create, ddl.Table):
 		create := syntax.Parse(t)
-		if source, ok := likeSource(create); ok {
+		if source, ok := create.Like(); ok {
 			return r.checkCreateTableLike(source)
 		}
 		return r.checkCreateTableSelect(create)

@@ -82,12 +82,7 @@ func storedMode(text string) sqltext.Mode {
 }
 
 // storedOutline is like stored, but returns one outline for the whole text.
-func storedOutline(text string) *syntax.Statement {
-	tokens := sqltext.Tokenize(text, storedMode(text))
-	s := syntax.ParseBody(tokens)
-	s.Tokens = tokens // also those after a part that cannot be read
-	return s
-}
+func storedOutline(text string) *syntax.Statement { return syntax.ParseWhole(text, storedMode(text)) }
 
 // maxQuoting limits how deeply statements are followed into the strings of other statements. Deeper
 // ones are treated like dynamic SQL that is read from a table, which only the log reveals.
