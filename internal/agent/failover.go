@@ -75,6 +75,11 @@ func (a *Agent) leaderRecovers() bool {
 	return alive && leader.Recovering
 }
 
+// hasTimeToSkipIDs reports whether this node is a follower, and no clients wait for the claims of its sessions.
+func (a *Agent) hasTimeToSkipIDs() bool {
+	return a.isFollower() && !a.leaderIsPromoting() && !a.leaderRecovers()
+}
+
 // outageOf describes the current outage as seen by this node.
 func outageOf(a *Agent, members []api.MemberStatus, now time.Time) *api.Outage {
 	s, leader := a.loop.Last(), a.group.Leader().Leader

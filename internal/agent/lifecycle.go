@@ -147,7 +147,7 @@ func (a *Agent) start() {
 		t.start(
 			a.staleness.Run,
 			a.histograms.Run,
-			func(ctx context.Context) { a.sessions.SkipHeldIDs(ctx, a.isFollower) },
+			func(ctx context.Context) { a.sessions.SkipHeldIDs(ctx, a.hasTimeToSkipIDs) },
 			a.refuseOversizedTransactions,
 			a.leaveLowDisk,
 			a.watchCrowd,

@@ -20,10 +20,10 @@ const (
 )
 
 // SkipHeldIDs keeps the next connection ID of the local server clear of the IDs that clients know, until ctx
-// ends. It acts only while the function isFollower returns true.
-func (c *Clients) SkipHeldIDs(ctx context.Context, isFollower func() bool) {
+// ends. It acts only while the function maySkip returns true.
+func (c *Clients) SkipHeldIDs(ctx context.Context, maySkip func() bool) {
 	for range retry.Every(ctx, skipInterval) {
-		if !isFollower() {
+		if !maySkip() {
 			continue
 		}
 		held := c.heldIDs(ctx)
@@ -32,7 +32,7 @@ func (c *Clients) SkipHeldIDs(ctx context.Context, isFollower func() bool) {
 		}
 		next, err := c.db.Sessions.NextID(ctx)
 		// A failure needs no report: the server is not running, or a new master skips the IDs itself.
-		for n := idsToSkip(held, next); n > 0 && err == nil && isFollower(); n-- {
+		for n := idsToSkip(held, next); n > 0 && err == nil && maySkip(); n-- {
 			err = c.db.Sessions.SkipID(ctx)
 		}
 	}
