@@ -102,10 +102,15 @@ func TestEncryptionBetweenMembersIsNotTheClientsTLS(t *testing.T) {
 }
 
 func TestEncryptionBetweenMembersIsResumed(t *testing.T) {
+	t.Run("client without TLS", func(t *testing.T) { testResumption(t, nil) })
+	t.Run("client with TLS", func(t *testing.T) { testResumption(t, withTLS) })
+}
+
+func testResumption(t *testing.T, change func(*mysql.Config)) {
 	_, other, _ := tlsNodes(t)
 	resumed := 0
 	for range 3 { // a new minute begins with a full handshake
-		if err := openDB(t, other.rw, "sha2", nil).Ping(); err != nil {
+		if err := openDB(t, other.rw, "sha2", change).Ping(); err != nil {
 			t.Fatal(err)
 		}
 	}

@@ -31,9 +31,9 @@ type Security interface {
 	// ToServer returns the configuration for TLS to the local server, on behalf of a client with
 	// this certificate, which may be nil.
 	ToServer(client *x509.Certificate) (*tls.Config, error)
-	// ToMember returns the configuration for TLS to another member's client port.
+	// ToMember returns the configuration for TLS to another member's client port. The caller may modify the result.
 	ToMember(client *x509.Certificate) (*tls.Config, error)
-	// ToMemberWithoutClient is like ToMember, for a client without TLS. The caller may modify the result.
+	// ToMemberWithoutClient is like ToMember, for a client without TLS.
 	ToMemberWithoutClient() *tls.Config
 	// MemberState summarizes everything on this node that decides whether TLS between members succeeds.
 	MemberState() string
@@ -131,7 +131,7 @@ func tlsToServer(c net.Conn, conf *tls.Config) (tlsConn, error) {
 func (p *Proxy) innerTLS(r Route, packet []byte, cert *x509.Certificate) (*tls.Config, error) {
 	opt := &p.opt
 	if r.Kind == RouteRemote {
-		return opt.TLS.ToMember(cert)
+		return p.tlsToMember(r, cert)
 	}
 	o, ok := wire.ParseLogin(packet[wire.HeaderSize:])
 	if !ok || o.TLS {
