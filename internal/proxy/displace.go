@@ -187,7 +187,7 @@ func (s *session) hasValidCredentials(user string) bool {
 	s.mu.Lock()
 	secure, certified := s.handshake.Secure, s.certificate != nil
 	s.mu.Unlock()
-	selected, _ := s.selectAccounts(s.port.accountsAt(Local(), user))
+	selected, _ := s.selectAccounts(s.port.accountsAt(Local(), user).accounts)
 	return slices.ContainsFunc(selected, func(a credential.Account) bool {
 		return !a.Anonymous && !a.Locked && a.AdmitsTransport(secure, certified) && s.sentPasswordOf(a)
 	})

@@ -3,12 +3,15 @@ package proxy
 import (
 	"bytes"
 	"context"
+	"errors"
 	"fmt"
 	"strings"
+	"time"
 
 	"github.com/phxsql/phxsql/internal/mysql/credential"
 	"github.com/phxsql/phxsql/internal/mysql/rewrite"
 	"github.com/phxsql/phxsql/internal/mysql/wire"
+	"github.com/phxsql/phxsql/internal/platform/retry"
 	"github.com/phxsql/phxsql/internal/platform/socket"
 	"github.com/phxsql/phxsql/internal/proxy/protocol"
 )
@@ -44,7 +47,12 @@ func (s *session) chooseHost(packet []byte) ([]byte, error) {
 	}
 	s.hostChosen = true
 	socket.HandOff(s.socket)
-	if !credential.SelectsLocalhost(s.port.accountsAt(target, login.User), s.from().Addr().String()) {
+	accounts, err := s.awaitAccounts(target, login.User)
+	if err != nil {
+		refused := refusal(s.port.name, "cannot read the user's accounts: "+err.Error(), 0)
+		return nil, errors.Join(&refused, s.write(wire.AppendError(nil, packet[3]+1, refused)))
+	}
+	if !credential.SelectsLocalhost(accounts, s.from().Addr().String()) {
 		return packet, nil
 	}
 	if err := s.reconnectAsLocalhost(packet[3] + 1); err != nil {
@@ -61,15 +69,40 @@ func (s *session) isLoopbackClient() bool {
 	return !s.inbound.trusted && !s.isForwarded() && s.address(s.socket).Addr().IsLoopback()
 }
 
-// accountsAt returns the accounts that a user name can log in to at the target of route r, or nil
-// if they cannot be read. The read-only port prefers the local server, because that port must work
-// without a master. While that server is unavailable, the port asks the master.
-func (pt *port) accountsAt(r Route, user string) []credential.Account {
-	p := pt.proxy
-	if p.opt.LocalCredentials == nil || (r.Kind != RouteLocal && (pt.rw || !p.hasLocalReads())) {
-		return p.accountsOf(user).accounts
+// awaitAccounts is like port.accountsAt, but tries again after a failure. The read-write port waits for a master as a
+// new connection does. The read-only port asks the other of the two servers.
+func (s *session) awaitAccounts(r Route, user string) ([]credential.Account, error) {
+	pt, p := s.port, s.port.proxy
+	began := time.Now()
+	list := pt.accountsAt(r, user)
+	switch {
+	case list.err == nil, errors.Is(list.err, errors.ErrUnsupported):
+		return list.accounts, nil
+	case pt.rw:
+		backoff := retry.Backoff{Min: minRetryDelay, Max: maxRetryDelay}
+		for list.err != nil && time.Since(began) < p.limits.Load().hold && await(nil, s.done, backoff.Next()) {
+			list = pt.accountsAt(pt.routeFor(false).route, user)
+		}
+	case pt.readsLocalAccounts(r) && p.opt.Credentials != nil:
+		list = p.accountsOf(user)
+	case p.opt.LocalCredentials != nil:
+		list = p.localAccounts(user)
 	}
-	return p.localAccounts(user).accounts
+	return list.accounts, list.err
+}
+
+// accountsAt returns the accounts that a user name can log in to at the target of route r.
+func (pt *port) accountsAt(r Route, user string) accountList {
+	if pt.readsLocalAccounts(r) {
+		return pt.proxy.localAccounts(user)
+	}
+	return pt.proxy.accountsOf(user)
+}
+
+// readsLocalAccounts reports whether accountsAt asks the local server instead of the master. The read-only port
+// prefers that while the server is available, because that port must work without a master.
+func (pt *port) readsLocalAccounts(r Route) bool {
+	return pt.proxy.opt.LocalCredentials != nil && (r.Kind == RouteLocal || (!pt.rw && pt.proxy.hasLocalReads()))
 }
 
 func (p *Proxy) localAccounts(user string) accountList {

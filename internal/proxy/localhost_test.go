@@ -3,9 +3,14 @@ package proxy
 import (
 	"bytes"
 	"context"
+	"errors"
+	"math"
 	"net"
 	"net/netip"
+	"strings"
+	"sync/atomic"
 	"testing"
+	"time"
 
 	"github.com/phxsql/phxsql/internal/mysql/credential"
 	"github.com/phxsql/phxsql/internal/mysql/wire"
@@ -50,6 +55,34 @@ func switchesToLocalhost(t *testing.T, c *testClient, prefix []byte) bool {
 		t.Fatalf("login: %q", response)
 	}
 	return switches
+}
+
+// Without the accounts, the server could deny the login, or select another account of the user.
+func TestLoginNeedsTheAccountsOfLoopbackClient(t *testing.T) {
+	s := realMysqld(t)
+	var failures atomic.Int64
+	master, _ := masterNode(t, func(o *Options) {
+		o.DialServer = new(dialRecorder).dial(s.socket)
+		o.HoldLimit = time.Second
+		o.LocalCredentials = func(context.Context, string) ([]credential.Account, error) {
+			if failures.Add(-1) >= 0 {
+				return nil, errors.New("mysqld does not respond")
+			}
+			return []credential.Account{{Host: "localhost", Local: true}}, nil
+		}
+		o.Credentials = o.LocalCredentials
+	})
+	master.SetClientAddresses(true)
+	for _, port := range []string{master.rw, master.ro} {
+		failures.Store(1)
+		if !switchesToLocalhost(t, &testClient{tb: t, conn: dial(t, port)}, nil) {
+			t.Error("after one failure, the client did not become localhost")
+		}
+		failures.Store(math.MaxInt64)
+		if err := openDB(t, port, "blank", nil).Ping(); err == nil || !strings.Contains(err.Error(), "accounts: mysqld does not respond") {
+			t.Errorf("got %v, want the reason of the failure", err)
+		}
+	}
 }
 
 // All connections of this test come from a loopback address, and their headers claim one too.

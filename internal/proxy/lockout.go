@@ -90,7 +90,7 @@ func (s *session) beginAttempt(login *wire.Login) *wire.Error {
 	}
 	socket.HandOff(s.socket)
 	lockouts.CatchUp()
-	blocks, accounts := lockouts.Blocks(user), s.port.accountsAt(target, user)
+	blocks, accounts := lockouts.Blocks(user), s.port.accountsAt(target, user).accounts
 	if accounts == nil { // they cannot be read, so no other account is known to take precedence
 		for _, b := range blocks {
 			accounts = append(accounts, credential.Account{Host: b.Account.Host, Anonymous: b.Account.User == ""})
@@ -124,7 +124,7 @@ func (s *session) countAttempt(refusal *wire.Error, response []byte) []byte {
 	s.serverReader.leave()
 	// Unlike the query, a login distinguishes trailing spaces.
 	other := func(a credential.Account) bool { return a.User != user && !a.Anonymous }
-	accounts := slices.DeleteFunc(slices.Clone(s.port.accountsAt(Local(), user)), other)
+	accounts := slices.DeleteFunc(slices.Clone(s.port.accountsAt(Local(), user).accounts), other)
 	if refusal == nil && len(accounts) > 0 && !slices.ContainsFunc(accounts, func(a credential.Account) bool { return a.Tracking.Active() }) {
 		p.opt.Lockouts.Untracked(user)
 	}
