@@ -213,8 +213,11 @@ func (c *Command) lockName(call *statement.LockCall, in *settings) lockName {
 		if len(call.Name) == 1 && charset.IsASCII(value) && len(value) < maxLockName {
 			return literalName(value)
 		}
-		if converts || !isValidText(value, in) {
+		if in == nil || !isValidText(value, in) {
 			return lockName{}
+		}
+		if converts && len(call.Name) == 1 && len(value) < maxLockName/2 {
+			return lockName{expression: fmt.Sprintf("CONVERT(_%s X'%x' USING %s)", in.client, value, sqltext.Name(in.connection))}
 		}
 		fmt.Fprintf(&expression, "_%s X'%x'", in.client, value)
 	}

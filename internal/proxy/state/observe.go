@@ -443,9 +443,10 @@ func (c *Command) recordPrepare(st *statement.Statement, result outcome, in *set
 		// Record the text of the prepared statement only if PREPARE gives it as a literal. If
 		// PREPARE takes the text from a user variable, a stored program may have changed that
 		// variable. In that case, the text must be read from the server later.
-		if st.Source.Kind == sqltext.String && in != nil && (charset.IsASCII(st.Source.Value) || in.mode.Encoding == sqltext.UTF8) {
-			p.text = st.Source.Value
-		} else {
+		if st.Source.Kind == sqltext.String && in != nil {
+			p.text = in.preparedText(st.Source.Value)
+		}
+		if p.text == "" {
 			p.likelyText = c.likelySource(st)
 		}
 		s.prepared.define(st.Name, p)

@@ -245,13 +245,27 @@ func (ps *preparedStatements) restore(e *environment) error {
 	return nil
 }
 
+// preparedText returns the text that PREPARE makes of a literal, or "" if it is not known. The server converts the literal
+// to UTF-8, although it then parses the result in the client's character set.
+func (s *settings) preparedText(literal string) string {
+	if s.mode.Encoding == sqltext.UTF8 {
+		return literal
+	}
+	const lastOfUTF8MB3 = 0xffff
+	text, ok := s.decode(literal)
+	if !ok || strings.ContainsFunc(text, func(r rune) bool { return r > lastOfUTF8MB3 }) {
+		return ""
+	}
+	return text
+}
+
 // prepare prepares the statement again, with the settings of its first preparation.
 func (p *prepared) prepare(e *environment) error {
 	if err := e.enter(p.settings); err != nil {
 		return err
 	}
 	if p.name != "" {
-		literal := sqltext.Mode{NoBackslashEscapes: p.settings.mode.NoBackslashEscapes}.Text(p.text)
+		literal := p.settings.mode.Text(p.settings.encode(p.text))
 		err := e.exec("PREPARE " + sqltext.Name(p.name) + " FROM " + literal)
 		p.missing = err != nil
 		return err

@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/phxsql/phxsql/internal/proxy/statement"
+	"github.com/phxsql/phxsql/internal/sql/charset"
 	"github.com/phxsql/phxsql/internal/sql/sqltext"
 )
 
@@ -106,6 +107,27 @@ func (s *settings) withSchema(schema string) *settings {
 	c := *s
 	c.schema = schema
 	return &c
+}
+
+// decode converts a text from the client's character set to UTF-8. It reports false unless the text is valid.
+func (s *settings) decode(text string) (string, bool) {
+	if charset.IsASCII(text) {
+		return text, true
+	}
+	if set := charset.ByName(s.client); set != nil {
+		return set.Decode(text)
+	}
+	return "", false
+}
+
+// encode is the inverse of decode. It returns any other text unchanged.
+func (s *settings) encode(text string) string {
+	if set := charset.ByName(s.client); set != nil && !charset.IsASCII(text) {
+		if encoded, ok := set.Encode(text); ok {
+			return encoded
+		}
+	}
+	return text
 }
 
 // preparing lists the system variables that affect how a statement is prepared, apart from the

@@ -140,7 +140,8 @@ var uncopiedVariables = slices.Concat(nullableVariables, []string{"max_allowed_p
 
 // isValidText reports whether a literal is certain to be well-formed in the client's character set.
 func isValidText(text string, in *settings) bool {
-	return charset.IsASCII(text) || in.client == "latin1" || (in.mode.Encoding == sqltext.UTF8 && utf8.ValidString(text))
+	_, ok := in.decode(text)
+	return ok
 }
 
 func stringLiteral(b []byte, charset, collation string) string {
