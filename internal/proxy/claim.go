@@ -170,11 +170,31 @@ type claimPhase struct {
 	ticket       *order.Ticket
 }
 
+// claimConn implements state.ClaimConn.
+type claimConn struct {
+	*dispatcher
+	epoch uint64
+}
+
+func (c claimConn) Epoch() uint64 { return c.epoch }
+
+func (c claimConn) AskGeneration() (uint64, error) {
+	if !c.s.viaMember {
+		return c.copiedGeneration(), nil
+	}
+	answer, err := c.askMaster(c.epoch, false)
+	return answer.generation, err
+}
+
 // restoreWithLocks restores the session and its named locks. The master confirms those at once, so that they do not
 // depend on the replay that may follow.
 func (m *migration) restoreWithLocks(restore func(state.Conn) error, in claimPhase, finishes bool) error {
 	s, d := m.s, &m.s.dispatcher
-	err := restore(d)
+	var conn state.Conn = d
+	if in.epoch != 0 {
+		conn = claimConn{d, in.epoch}
+	}
+	err := restore(conn)
 	if err == nil && in.ticket != nil {
 		in.ticket.Restored(time.Since(s.connected))
 	}
@@ -230,10 +250,10 @@ func (m *migration) beginClaim() (in claimPhase, err error) {
 	if in.epoch = m.nextEpoch(c); in.epoch == 0 {
 		return in, state.ReplayLate
 	}
-	planned, err := s.dispatcher.askMaster(in.epoch, false)
-	stallTimeout, longest := p.phaseLimits(planned)
+	answer, err := s.dispatcher.askMaster(in.epoch, false)
+	stallTimeout, longest := p.phaseLimits(answer.planned)
 	in.stallTimeout, in.ticket = stallTimeout, cmp.Or(c.ticket, s.port.claims.Enter(order.Claim{}))
-	if planned { // the master ends a claim that is stuck
+	if answer.planned { // the master ends a claim that is stuck
 		_ = s.dispatcher.server.SetDeadline(time.Now().Add(longest + p.opt.LoginLimit))
 	}
 	return in, err
@@ -281,8 +301,14 @@ func (d *dispatcher) stepClaim(epoch uint64, finished bool) error {
 	return err
 }
 
-// askMaster is like stepClaim, and also returns whether the change of master is a planned one.
-func (d *dispatcher) askMaster(epoch uint64, finished bool) (planned bool, err error) {
+// claimAnswer is what the master says at each step of a claim; see protocol.ComClaim.
+type claimAnswer struct {
+	planned    bool   // the change of master is a planned one
+	generation uint64 // only from another member
+}
+
+// askMaster is like stepClaim, and also returns the master's answer.
+func (d *dispatcher) askMaster(epoch uint64, finished bool) (claimAnswer, error) {
 	s, p := d.s, d.s.port.proxy
 	reached := p.epoch.Load() // a position within the master's epoch
 	if s.viaMember {
@@ -293,22 +319,22 @@ func (d *dispatcher) askMaster(epoch uint64, finished bool) (planned bool, err e
 		r, err := d.roundTrip(payload, nil)
 		switch {
 		case err == nil && r.Err == nil:
-			return r.Result.InsertID == 1, nil
+			return claimAnswer{planned: r.Result.InsertID == 1, generation: r.Result.AffectedRows}, nil
 		case err != nil && !errors.Is(err, state.ReplayLate):
-			return false, err
+			return claimAnswer{}, err
 		}
 		s.mu.Lock()
 		reached, _ = s.masterPosition()
 		s.mu.Unlock()
 	} else if phase := s.stepClaim(epoch, finished); phase != nil {
-		return phase.planned, nil
+		return claimAnswer{planned: phase.planned}, nil
 	} else if open := p.phase.Load(); open != nil && open.epoch == epoch { // only this claim has ended, with its connection
 		reached = 0
 	}
 	if reached >= epoch { // otherwise the session has reached an earlier master, and the phase may be yet to come
 		p.replays.missedEpoch.Store(max(epoch, p.replays.missedEpoch.Load()))
 	}
-	return false, state.ReplayLate
+	return claimAnswer{}, state.ReplayLate
 }
 
 // interruptedCommand returns the command that the old server has not answered, or nil.

@@ -275,6 +275,7 @@ func (d *dispatcher) answerClaim() error {
 	s.mu.Lock()
 	ok := protocol.Result{Status: s.conversation.SessionStatus()}
 	s.mu.Unlock()
+	ok.AffectedRows = d.copiedGeneration()
 	if phase.planned {
 		ok.InsertID = 1
 	}

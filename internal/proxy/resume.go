@@ -11,6 +11,7 @@ import (
 
 	"github.com/phxsql/phxsql/internal/mysql/client"
 	"github.com/phxsql/phxsql/internal/mysql/wire"
+	"github.com/phxsql/phxsql/internal/platform/proc"
 	"github.com/phxsql/phxsql/internal/proxy/lifecycle"
 	"github.com/phxsql/phxsql/internal/proxy/outcome"
 	"github.com/phxsql/phxsql/internal/proxy/protocol"
@@ -220,6 +221,7 @@ func (s *session) secure(r Route, conn *client.Conn, server net.Conn, login *wir
 // restoreAndRetry restores the session, and then dispatches any interrupted command. It has acquired the dispatcher, and
 // runs concurrently with the goroutine that reads from the server.
 func (m *migration) restoreAndRetry(login protocol.Step) {
+	proc.ReserveStack()
 	s, d := m.s, &m.s.dispatcher
 	err := s.confine(func() error { return m.restore(login) })
 	s.mu.Lock()

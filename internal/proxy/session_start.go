@@ -13,6 +13,7 @@ import (
 // sessionStart is what the proxy knows about the last login or reset. The session's mu guards it.
 type sessionStart struct {
 	generation uint64 // the result of Options.Generation before the server copied the variables; 0 if unknown
+	migrated   bool   // the login was that of a migration, which can have changed the variables since
 	// These fields hold what the response to the posted statement has shown, until dispatcher.acquire applies it.
 	refusal *wire.Error
 	changed bool
@@ -47,14 +48,24 @@ func (d *dispatcher) trackIfKnown() (known bool) {
 // noteGeneration is called before the server copies the global variables. The caller holds mu.
 func (d *dispatcher) noteGeneration() {
 	s := d.s
-	d.start.generation = 0
-	if current := s.port.proxy.opt.Generation; current != nil && s.target.Kind == RouteLocal && s.migration.stage == attached {
+	d.start.generation, d.start.migrated = 0, s.migration.stage != attached
+	if current := s.port.proxy.opt.Generation; current != nil && s.target.Kind == RouteLocal {
 		d.start.generation = current()
 	}
 }
 
 // Generation implements state.LocalConn.
 func (d *dispatcher) Generation() uint64 {
+	d.s.mu.Lock()
+	defer d.s.mu.Unlock()
+	if d.start.migrated || d.generationChanged() {
+		return 0
+	}
+	return d.start.generation
+}
+
+// copiedGeneration is like Generation, but also applies to the login of a migration.
+func (d *dispatcher) copiedGeneration() uint64 {
 	d.s.mu.Lock()
 	defer d.s.mu.Unlock()
 	if d.generationChanged() {

@@ -88,17 +88,21 @@ func parseDefaults(names []string, joined []byte) (*defaults, error) {
 	return d, nil
 }
 
-// restore assigns the defaults that a new connection lacks. It returns the server's error if one of
-// essentialVariables is refused. It changes FOUND_ROWS().
-func (d *defaults) restore(server server) error {
+// restore assigns the defaults that a new connection lacks, and reports whether it has lacked none. It returns the
+// server's error if one of essentialVariables is refused. It changes FOUND_ROWS().
+func (d *defaults) restore(server server) (complete bool, err error) {
 	current, err := readDefaults(server, d.names)
 	if err != nil {
-		return err
+		return false, err
 	}
 	differing := d.missingFrom(current)
 	if len(differing) == 0 {
-		return nil
+		return true, nil
 	}
+	return false, assignDefaults(server, differing, current)
+}
+
+func assignDefaults(server server, differing []variable, current *defaults) error {
 	assignments := make([]string, len(differing))
 	for i, v := range differing {
 		assignments[i] = v.assignment()

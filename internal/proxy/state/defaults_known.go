@@ -31,9 +31,8 @@ type knownStart struct {
 	report     protocol.Result
 }
 
-// enableOnly enables the trackers of a session whose defaults are known. A session copies the variables of plugins only when it
-// first uses one of them, so the statement reads one.
-const enableOnly = "SET " + trackSchema + " = (@@innodb_table_locks >= 0), " + trackTransaction + " = CHARACTERISTICS, " + trackVariables + " = '*'"
+// enableOnly enables the trackers of a session whose defaults are known.
+const enableOnly = "SET " + copyPluginVariables + ", " + trackTransaction + " = CHARACTERISTICS, " + trackVariables + " = '*'"
 
 // generationOf returns LocalConn.Generation, or 0 if the session's start may differ from that of others.
 func (s *Session) generationOf(conn Conn) uint64 {

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"slices"
 	"strings"
 
 	"github.com/phxsql/phxsql/internal/mysql/rewrite"
@@ -166,19 +167,34 @@ func (s *Session) restore(conn Conn, replays, final bool) error {
 	s.last.abandon()
 	s.refusals = nil
 	s.trackers.deferred, s.split = nil, splitting{}
-	for _, step := range []func() error{
+	setBasics := func(first string) error { return s.setBasics(server, first) }
+	setAll := func(first string) error { return s.restoreAtOnce(e, first) }
+	steps := []func() error{
 		func() error { return s.restoreResetSchema(e) },
-		func() error { return s.restoreConnection(server) },
-		func() error { return s.restoreIdentity(server) },
-		func() error { return s.user.restore(server) },
-		ifFinal(func() error { return s.last.restoreFoundRows(server) }),
-		func() error { return s.prepared.restore(e) },
-		func() error { return e.use(s.settings.schema) },
-		func() error { return s.restoreVariables(e) },
+		func() error { return s.RestoreOptions(conn) },
+	}
+	if !final && s.hasOnlySettings() {
+		steps = append(steps,
+			func() error { return e.use(s.settings.schema) },
+			func() error { return s.restoreDefaults(server, setAll) },
+			func() error { return s.prepared.restore(e) },
+		)
+	} else {
+		steps = append(steps,
+			func() error { return s.restoreDefaults(server, setBasics) },
+			func() error { return s.restoreRole(server) },
+			func() error { return s.user.restore(server) },
+			ifFinal(func() error { return s.last.restoreFoundRows(server) }),
+			func() error { return s.prepared.restore(e) },
+			func() error { return e.use(s.settings.schema) },
+			func() error { return s.restoreVariables(e) },
+		)
+	}
+	for _, step := range append(steps,
 		func() error { return s.tx.restore(server, replays) },
 		ifFinal(func() error { return server.exec(clearDiagnostics) }),
 		ifFinal(func() error { return s.last.restoreRowCount(server) }),
-	} {
+	) {
 		if err := step(); err != nil {
 			return restoreFailed(err)
 		}
@@ -235,51 +251,69 @@ func (s *Session) RestoreOptions(conn Conn) (err error) {
 	return err
 }
 
-// restoreConnection gives the connection the session's options and defaults.
-func (s *Session) restoreConnection(server server) error {
-	if err := s.RestoreOptions(server.conn); err != nil {
-		return err
-	}
-	if !s.trackers.enabled {
-		return s.enableTrackers(server)
-	}
-	return s.settings.defaults.restore(server)
-}
-
-// restoreIdentity switches the session to UTF-8, and sets the variables and roles that the later
-// steps of Restore depend on.
-func (s *Session) restoreIdentity(server server) error {
-	mode := "''"
-	if s.settings.mode.ANSIQuotes { // the saved output of CURRENT_ROLE() is quoted according to the session's sql_mode
-		mode = "ANSI_QUOTES"
-	}
-	assignments := fmt.Sprintf("%s, %s, autocommit = ON, sql_mode = %s, last_insert_id = %d", enableTrackers, useUTF8, mode, s.last.insertID)
-	if s.settings.results != "" {
-		assignments = s.settings.results + ", " + assignments
-	}
-	err := server.exec("SET " + assignments)
-	if err != nil || s.role.argument == "" {
-		return err
+// restoreRole must follow setBasics.
+func (s *Session) restoreRole(server server) error {
+	if s.role.argument == "" {
+		return nil
 	}
 	return server.exec("SET ROLE " + s.role.argument)
 }
 
-// restoreVariables sets all variables with one statement, or one by one if that is refused.
-func (s *Session) restoreVariables(e *environment) error {
-	all, server := s.settings.variables, e.server
-	syntax := e.assignmentsFor(s.settings)
-	assignments := []string{syntax}
-	for _, v := range all {
+// setBasics makes the given assignments, and switches the session to UTF-8 and the other settings that the later steps of
+// Restore depend on.
+func (s *Session) setBasics(server server, first string) error {
+	mode := "''"
+	if s.settings.mode.ANSIQuotes { // the saved output of CURRENT_ROLE() is quoted according to the session's sql_mode
+		mode = "ANSI_QUOTES"
+	}
+	return server.exec(s.beginSet(first, useUTF8, "autocommit = ON", "sql_mode = "+mode))
+}
+
+// beginSet returns a SET with the given assignments, and with those that no later step of Restore repeats.
+func (s *Session) beginSet(assignments ...string) string {
+	if s.settings.results != "" {
+		assignments = slices.Insert(assignments, 0, s.settings.results)
+	}
+	return fmt.Sprintf("SET %s, last_insert_id = %d", strings.Join(assignments, ", "), s.last.insertID)
+}
+
+// hasOnlySettings reports whether the session has nothing whose restoration needs setBasics. Most sessions are like that.
+func (s *Session) hasOnlySettings() bool {
+	return s.role.argument == "" && charset.IsASCII(s.settings.schema) &&
+		len(s.user.values) == 0 && len(s.prepared.byID) == 0 && len(s.prepared.byName) == 0
+}
+
+// restoreAtOnce has the effect of setBasics and restoreVariables. It needs one statement, unless that is refused.
+func (s *Session) restoreAtOnce(e *environment, first string) error {
+	if err := e.exec(s.beginSet(first) + ", " + s.variableAssignments(e)); !refused(err) {
+		return err
+	}
+	if err := s.setBasics(e.server, first); err != nil {
+		return err
+	}
+	e.assignments = ""
+	return s.restoreVariables(e)
+}
+
+// variableAssignments returns the assignments for the session's character sets and variables.
+func (s *Session) variableAssignments(e *environment) string {
+	assignments := []string{e.assignmentsFor(s.settings)}
+	for _, v := range s.settings.variables {
 		assignments = append(assignments, v.assignment())
 	}
-	if err := server.exec("SET " + strings.Join(assignments, ", ")); !refused(err) {
+	return strings.Join(assignments, ", ")
+}
+
+// restoreVariables sets all variables with one statement, or one by one if that is refused.
+func (s *Session) restoreVariables(e *environment) error {
+	if err := e.exec("SET " + s.variableAssignments(e)); !refused(err) {
 		return err
 	}
-	if err := e.set(syntax); err != nil {
+	if err := e.set(e.assignmentsFor(s.settings)); err != nil {
 		return err
 	}
-	for _, v := range all {
-		if err := s.restoreRestricted(server, v); err != nil {
+	for _, v := range s.settings.variables {
+		if err := s.restoreRestricted(e.server, v); err != nil {
 			return fmt.Errorf("set %s: %w", v.name, err)
 		}
 	}

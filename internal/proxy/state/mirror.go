@@ -117,7 +117,10 @@ func (m *Mirror) Update(follower Pipeline, o *Offload) error {
 		return nil
 	}
 	if m.profile == nil {
-		if err := s.restoreConnection(server{follower, s.caps}); err != nil {
+		if err := s.RestoreOptions(follower); err != nil {
+			return err
+		}
+		if err := s.restoreDefaults(server{follower, s.caps}, func(string) error { return nil }); err != nil { // the script has the SET
 			return err
 		}
 	}
@@ -126,7 +129,8 @@ func (m *Mirror) Update(follower Pipeline, o *Offload) error {
 	e := &environment{server: server, schema: m.schema}
 	steps := []func() error{
 		func() error { return m.closeStatements(server, func(mirrored) bool { return true }) },
-		func() error { return s.restoreIdentity(server) },
+		func() error { return s.setBasics(server, enableTrackers) },
+		func() error { return s.restoreRole(server) },
 		func() error { return e.enter(p.settings) },
 		func() error { return server.exec("SET " + p.assignments) },
 	}

@@ -174,7 +174,11 @@ func (r *Replay) reinstate(server server, before lastResult) error {
 	if err := server.exec("SET timestamp = DEFAULT"); err != nil {
 		return err
 	}
-	err := s.last.reinstate(server) // it does not change a lost FOUND_ROWS()
+	reinstate := s.last.reinstate
+	if s.last.lost&statement.ReadsFoundRows != 0 { // no query is needed, and the SET has cleared the diagnostics area
+		reinstate = s.last.restoreRowCount
+	}
+	err := reinstate(server)
 	s.last.overwritten(recreated)
 	s.last.unknown |= recreated
 	return err
