@@ -75,7 +75,8 @@ func (a *Agent) leaderRecovers() bool {
 	return alive && leader.Recovering
 }
 
-// hasTimeToSkipIDs reports whether this node is a follower, and no clients wait for the claims of its sessions.
+// hasTimeToSkipIDs reports whether this node is a follower, and no clients wait for the claims of
+// its sessions.
 func (a *Agent) hasTimeToSkipIDs() bool {
 	return a.isFollower() && !a.leaderIsPromoting() && !a.leaderRecovers()
 }

@@ -8,7 +8,8 @@ import (
 	"testing"
 )
 
-// claimants is the number of claims on one node. More than half of them begin after another one has finished.
+// claimants is the number of claims on one node. More than half of them begin after another one has
+// finished.
 const claimants = 40
 
 // sessionSummary reads defaults of the server and of InnoDB, and what openClaimants has set.

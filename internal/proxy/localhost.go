@@ -69,8 +69,8 @@ func (s *session) isLoopbackClient() bool {
 	return !s.inbound.trusted && !s.isForwarded() && s.address(s.socket).Addr().IsLoopback()
 }
 
-// awaitAccounts is like port.accountsAt, but tries again after a failure. The read-write port waits for a master as a
-// new connection does. The read-only port asks the other of the two servers.
+// awaitAccounts is like port.accountsAt, but tries again after a failure. The read-write port waits
+// for a master as a new connection does. The read-only port asks the other of the two servers.
 func (s *session) awaitAccounts(r Route, user string) ([]credential.Account, error) {
 	pt, p := s.port, s.port.proxy
 	began := time.Now()
@@ -99,8 +99,9 @@ func (pt *port) accountsAt(r Route, user string) accountList {
 	return pt.proxy.accountsOf(user)
 }
 
-// readsLocalAccounts reports whether accountsAt asks the local server instead of the master. The read-only port
-// prefers that while the server is available, because that port must work without a master.
+// readsLocalAccounts reports whether accountsAt asks the local server instead of the master. The
+// read-only port prefers that while the server is available, because that port must work without a
+// master.
 func (pt *port) readsLocalAccounts(r Route) bool {
 	return pt.proxy.opt.LocalCredentials != nil && (r.Kind == RouteLocal || (!pt.rw && pt.proxy.hasLocalReads()))
 }

@@ -30,8 +30,8 @@ func (p *Proxy) encryptionTo(addr string) *tls.Config {
 	return p.shortenHandshake(p.opt.TLS.ToMemberWithoutClient(), addr)
 }
 
-// tlsToMember returns the configuration for forwarding a client with TLS. A resumed session keeps its certificate, so
-// only the clients without one share a session.
+// tlsToMember returns the configuration for forwarding a client with TLS. A resumed session keeps
+// its certificate, so only the clients without one share a session.
 func (p *Proxy) tlsToMember(r Route, client *x509.Certificate) (*tls.Config, error) {
 	config, err := p.opt.TLS.ToMember(client)
 	if err != nil || client != nil || !p.needsEncryption(r) {
@@ -40,8 +40,8 @@ func (p *Proxy) tlsToMember(r Route, client *x509.Certificate) (*tls.Config, err
 	return p.shortenHandshake(config, r.Addr+" with TLS"), nil
 }
 
-// shortenHandshake makes the connections with one key resume each other's session. That happens only while
-// Security.MemberState is unchanged, so a session does not outlast a change of the CA.
+// shortenHandshake makes the connections with one key resume each other's session. That happens
+// only while Security.MemberState is unchanged, so a session does not outlast a change of the CA.
 func (p *Proxy) shortenHandshake(config *tls.Config, key string) *tls.Config {
 	config.CurvePreferences = []tls.CurveID{tls.SecP256r1MLKEM768} // each login pays for it, and X25519 takes longer
 	config.ClientSessionCache = memberTicket{p.tickets, key + " " + p.opt.TLS.MemberState()}

@@ -31,7 +31,8 @@ type Security interface {
 	// ToServer returns the configuration for TLS to the local server, on behalf of a client with
 	// this certificate, which may be nil.
 	ToServer(client *x509.Certificate) (*tls.Config, error)
-	// ToMember returns the configuration for TLS to another member's client port. The caller may modify the result.
+	// ToMember returns the configuration for TLS to another member's client port. The caller may
+	// modify the result.
 	ToMember(client *x509.Certificate) (*tls.Config, error)
 	// ToMemberWithoutClient is like ToMember, for a client without TLS.
 	ToMemberWithoutClient() *tls.Config

@@ -32,8 +32,8 @@ const ComPermit = 0xf4
 //
 //	f6 | finishes u8 | log position of the master's epoch u64, big-endian
 //
-// In the OK packet, the insert ID is 1 if the change of master is a planned one. The number of rows identifies the
-// global values that the session has copied, or is 0 if they are unknown.
+// In the OK packet, the insert ID is 1 if the change of master is a planned one. The number of rows
+// identifies the global values that the session has copied, or is 0 if they are unknown.
 const ComClaim = 0xf6
 
 // HasResponse reports whether the server responds to a command.

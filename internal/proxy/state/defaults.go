@@ -88,8 +88,8 @@ func parseDefaults(names []string, joined []byte) (*defaults, error) {
 	return d, nil
 }
 
-// restore assigns the defaults that a new connection lacks, and reports whether it has lacked none. It returns the
-// server's error if one of essentialVariables is refused. It changes FOUND_ROWS().
+// restore assigns the defaults that a new connection lacks, and reports whether it has lacked none.
+// It returns the server's error if one of essentialVariables is refused. It changes FOUND_ROWS().
 func (d *defaults) restore(server server) (complete bool, err error) {
 	current, err := readDefaults(server, d.names)
 	if err != nil {

@@ -2,16 +2,18 @@ package state
 
 import "time"
 
-// Reading a new connection's defaults is the most expensive statement of a migration, and all other clients wait during the
-// claims of a recovery phase. If one claim has found that the master gives a login exactly the defaults of its session, later
-// claims with the same defaults therefore do not read them. Each only makes sure that no global value has changed since.
+// Reading a new connection's defaults is the most expensive statement of a migration, and all other
+// clients wait during the claims of a recovery phase. If one claim has found that the master gives
+// a login exactly the defaults of its session, later claims with the same defaults therefore do not
+// read them. Each only makes sure that no global value has changed since.
 
 // ClaimConn is a Conn to a master in its recovery phase.
 type ClaimConn interface {
 	Conn
 	// Epoch identifies the master.
 	Epoch() uint64
-	// AskGeneration is like LocalConn.Generation, but can ask the master's node. It returns an error as Do does.
+	// AskGeneration is like LocalConn.Generation, but can ask the master's node. It returns an
+	// error as Do does.
 	AskGeneration() (uint64, error)
 }
 
@@ -22,18 +24,20 @@ type claimKind struct {
 	defaults *defaults
 }
 
-// completeLogin records that the logins of a claimKind lack no default in one generation of the global variables.
+// completeLogin records that the logins of a claimKind lack no default in one generation of the
+// global variables.
 type completeLogin struct {
 	generation uint64 // 0 if each claim must read its defaults
 	expires    time.Time
 }
 
-// copyPluginVariables is an assignment that makes a session copy the variables of plugins, which it otherwise does only when it
-// first uses one of them. It turns a tracker on.
+// copyPluginVariables is an assignment that makes a session copy the variables of plugins, which it
+// otherwise does only when it first uses one of them. It turns a tracker on.
 const copyPluginVariables = trackSchema + " = (@@innodb_table_locks >= 0)"
 
-// restoreDefaults gives a new connection the session's defaults, and then calls the function. That function must run a SET that
-// begins with the given assignments. It is called again if the defaults turn out to be missing.
+// restoreDefaults gives a new connection the session's defaults, and then calls the function. That
+// function must run a SET that begins with the given assignments. It is called again if the
+// defaults turn out to be missing.
 func (s *Session) restoreDefaults(server server, set func(first string) error) (err error) {
 	claim, isClaim := server.conn.(ClaimConn)
 	switch {
@@ -72,7 +76,8 @@ func (s *Session) restoreSharedDefaults(claim ClaimConn, set func(first string) 
 	return set(enableTrackers)
 }
 
-// shareCompleteLogin is called if a new connection lacks none of the session's defaults. With init_connect, the next one may.
+// shareCompleteLogin is called if a new connection lacks none of the session's defaults. With
+// init_connect, the next one may.
 func (s *Session) shareCompleteLogin(claim ClaimConn, kind claimKind) error {
 	var generation uint64
 	length, err := server{claim, s.caps}.values("LENGTH(@@init_connect)")

@@ -14,7 +14,8 @@ import (
 type DefaultsCache struct {
 	// Encrypted is set while the cluster encrypts all databases.
 	Encrypted atomic.Bool
-	// Lifetime is how long sessions rely on a knownStart or a completeLogin before the server confirms it again. It must not change.
+	// Lifetime is how long sessions rely on a knownStart or a completeLogin before the server
+	// confirms it again. It must not change.
 	Lifetime time.Duration
 
 	mu          sync.Mutex

@@ -259,8 +259,8 @@ func (s *Session) restoreRole(server server) error {
 	return server.exec("SET ROLE " + s.role.argument)
 }
 
-// setBasics makes the given assignments, and switches the session to UTF-8 and the other settings that the later steps of
-// Restore depend on.
+// setBasics makes the given assignments, and switches the session to UTF-8 and the other settings
+// that the later steps of Restore depend on.
 func (s *Session) setBasics(server server, first string) error {
 	mode := "''"
 	if s.settings.mode.ANSIQuotes { // the saved output of CURRENT_ROLE() is quoted according to the session's sql_mode
@@ -269,7 +269,8 @@ func (s *Session) setBasics(server server, first string) error {
 	return server.exec(s.beginSet(first, useUTF8, "autocommit = ON", "sql_mode = "+mode))
 }
 
-// beginSet returns a SET with the given assignments, and with those that no later step of Restore repeats.
+// beginSet returns a SET with the given assignments, and with those that no later step of Restore
+// repeats.
 func (s *Session) beginSet(assignments ...string) string {
 	if s.settings.results != "" {
 		assignments = slices.Insert(assignments, 0, s.settings.results)
@@ -277,13 +278,15 @@ func (s *Session) beginSet(assignments ...string) string {
 	return fmt.Sprintf("SET %s, last_insert_id = %d", strings.Join(assignments, ", "), s.last.insertID)
 }
 
-// hasOnlySettings reports whether the session has nothing whose restoration needs setBasics. Most sessions are like that.
+// hasOnlySettings reports whether the session has nothing whose restoration needs setBasics. Most
+// sessions are like that.
 func (s *Session) hasOnlySettings() bool {
 	return s.role.argument == "" && charset.IsASCII(s.settings.schema) &&
 		len(s.user.values) == 0 && len(s.prepared.byID) == 0 && len(s.prepared.byName) == 0
 }
 
-// restoreAtOnce has the effect of setBasics and restoreVariables. It needs one statement, unless that is refused.
+// restoreAtOnce has the effect of setBasics and restoreVariables. It needs one statement, unless
+// that is refused.
 func (s *Session) restoreAtOnce(e *environment, first string) error {
 	if err := e.exec(s.beginSet(first) + ", " + s.variableAssignments(e)); !refused(err) {
 		return err

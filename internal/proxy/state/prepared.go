@@ -245,8 +245,9 @@ func (ps *preparedStatements) restore(e *environment) error {
 	return nil
 }
 
-// preparedText returns the text that PREPARE makes of a literal, or "" if it is not known. The server converts the literal
-// to UTF-8, although it then parses the result in the client's character set.
+// preparedText returns the text that PREPARE makes of a literal, or "" if it is not known. The
+// server converts the literal to UTF-8, although it then parses the result in the client's
+// character set.
 func (s *settings) preparedText(literal string) string {
 	if s.mode.Encoding == sqltext.UTF8 {
 		return literal

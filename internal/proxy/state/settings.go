@@ -109,7 +109,8 @@ func (s *settings) withSchema(schema string) *settings {
 	return &c
 }
 
-// decode converts a text from the client's character set to UTF-8. It reports false unless the text is valid.
+// decode converts a text from the client's character set to UTF-8. It reports false unless the text
+// is valid.
 func (s *settings) decode(text string) (string, bool) {
 	if charset.IsASCII(text) {
 		return text, true
