@@ -3,6 +3,7 @@ package agent
 import (
 	"context"
 	"fmt"
+	"io"
 
 	"github.com/phxsql/phxsql/internal/mysql/diagnostics"
 	"github.com/phxsql/phxsql/internal/mysql/mysqld"
@@ -11,6 +12,7 @@ import (
 	"github.com/phxsql/phxsql/internal/proxy/programs"
 	"github.com/phxsql/phxsql/internal/proxy/state"
 	"github.com/phxsql/phxsql/internal/proxy/statement"
+	"github.com/phxsql/phxsql/internal/replication/journal"
 )
 
 // newPrograms returns the proxy's catalog of stored programs.
@@ -23,7 +25,9 @@ func newPrograms(a *Agent) *programs.Catalog {
 
 // newChangeIndex returns the proxy's index of changed tables.
 func newChangeIndex(a *Agent) *changes.Index {
-	index := changes.New(a.dictionary.Cascades)
+	index := changes.New(a.dictionary.Cascades, func(after, through uint64, pass func(uint64, io.Reader) error) error {
+		return journal.Between(a.journal.Journal, after, through, pass)
+	})
 	a.journal.OnTransaction(index.Record)
 	return index
 }

@@ -31,7 +31,7 @@ type claimingNodes struct {
 	epoch    atomic.Uint64
 	planned  atomic.Bool
 	revoked  sync.Map
-	changed  sync.Map // the position of each name's last change
+	changed  sync.Map // the position of each table's last change
 	pools    []*sql.DB
 }
 
@@ -43,25 +43,29 @@ func (n *claimingNodes) LockWaiters(ctx context.Context) ([]uint64, error) {
 	return sqladmin.SessionsOf(n.DB).LockWaiters(ctx)
 }
 
-func (n *claimingNodes) ObjectsUnchanged(objects []statement.Object, after uint64) bool {
-	return !slices.ContainsFunc(objects, func(o statement.Object) bool {
-		at, changed := n.changed.Load(o.Name)
-		return changed && at.(uint64) > after && (o.Schema == statement.AnySchema || o.Schema == statement.NameOf("t"))
+// FirstChanged takes a change for one of all rows of its table.
+func (n *claimingNodes) FirstChanged(reads []statement.PastRead) int {
+	return slices.IndexFunc(reads, func(r statement.PastRead) bool {
+		return slices.ContainsFunc(n.changedAfter(r.After), r.Includes)
 	})
 }
 
-func (n *claimingNodes) Since(after uint64) func(*statement.SnapshotReads) bool {
-	var changed []statement.Name
-	for name, at := range n.changed.Range {
-		if at.(uint64) > after {
-			changed = append(changed, name.(statement.Name))
+func (n *claimingNodes) changedAfter(position uint64) (tables []statement.Object) {
+	for table, at := range n.changed.Range {
+		if at.(uint64) > position {
+			tables = append(tables, table.(statement.Object))
 		}
 	}
+	return tables
+}
+
+func (n *claimingNodes) Since(after uint64) func(*statement.SnapshotReads) bool {
+	changed := n.changedAfter(after)
 	if len(changed) == 0 {
 		return nil
 	}
 	return func(reads *statement.SnapshotReads) bool {
-		return slices.ContainsFunc(changed, func(name statement.Name) bool { return reads.HasTable(statement.NameOf("t"), name) })
+		return slices.ContainsFunc(reads.Tables, func(r statement.Rows) bool { return slices.ContainsFunc(changed, r.Includes) })
 	}
 }
 
@@ -70,7 +74,7 @@ func (n *claimingNodes) RedefinedAfter([]statement.Name, uint64) bool { return f
 // logChange records a commit to each of the tables.
 func (n *claimingNodes) logChange(tables ...string) {
 	for _, table := range tables {
-		n.changed.Store(statement.NameOf(table), n.outcomes.Chosen())
+		n.changed.Store(statement.ObjectOf("t", table), n.outcomes.Chosen())
 	}
 }
 

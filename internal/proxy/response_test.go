@@ -91,7 +91,7 @@ func TestObserverSeesEachCommandEndOnceWithTheClientsBytes(t *testing.T) {
 	outcomes := new(fakeOutcomes)
 	n := startNodes(t, func(o *Options) {
 		o.Outcomes = outcomes
-		o.Split = SplitOptions{Cluster: sameData{&follower}, Changes: changes.New(nil), Catalog: o.Programs.(state.Catalog)}
+		o.Split = SplitOptions{Cluster: sameData{&follower}, Changes: changes.New(nil, nil), Catalog: o.Programs.(state.Catalog)}
 	})
 	follower = n.all[2].ro
 	n.all[2].SetLocal(true, "")

@@ -25,6 +25,25 @@ type Column struct {
 // Collation returns the ID of a string column's collation, or 0 if the column has none.
 func (col *Column) Collation() uint16 { return col.collation }
 
+// Integer returns the value of a cell as text, if the column has an integer type.
+func (col *Column) Integer(c Cell) (text string, ok bool) {
+	if c.State != Present || !col.isInteger() {
+		return "", false
+	}
+	return col.integer(c.Bytes), true
+}
+
+func (col *Column) isInteger() bool {
+	switch col.kind {
+	case wire.TypeTiny, wire.TypeShort, wire.TypeInt24, wire.TypeLong, wire.TypeLongLong:
+		return true
+	}
+	return false
+}
+
+// IsString reports whether the column has a character or binary string type.
+func (col *Column) IsString() bool { return col.text() && col.kind != wire.TypeVector }
+
 // Table is the content of a table map event.
 type Table struct {
 	Schema, Name string

@@ -7,7 +7,6 @@ import (
 	"time"
 
 	"github.com/phxsql/phxsql/internal/mysql/binlog"
-	"github.com/phxsql/phxsql/internal/mysql/wire"
 )
 
 // MayCascade reports whether a transaction consists of a single statement in which MySQL may have
@@ -153,7 +152,7 @@ func (c *RawChange) changesText() bool {
 // increases reports whether an integer column's value has increased between two cells. It is false
 // for all other column types.
 func (col *Column) increases(before, after Cell) bool {
-	if !slices.Contains([]byte{wire.TypeTiny, wire.TypeShort, wire.TypeInt24, wire.TypeLong, wire.TypeLongLong}, col.kind) {
+	if !col.isInteger() {
 		return false
 	}
 	a, _ := new(big.Int).SetString(col.integer(before.Bytes), 10)

@@ -5,12 +5,12 @@
 //
 // Tables are identified by hashes of their schemas and names; see statement.Object. A transaction
 // whose tables are unknown, such as XA COMMIT, counts as a change of all tables. The package also
-// records which objects the most recent DDL statements have changed.
+// records which objects the most recent DDL statements have changed. If a table has changed, a replay
+// can have its rows looked up in the log; see Index.FirstChanged.
 package changes
 
 import (
 	"context"
-	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -41,6 +41,7 @@ type Cascades func(ctx context.Context) (map[string][]string, error)
 // Index records the log position of each table's last change. It is safe for concurrent use.
 type Index struct {
 	cascades   Cascades
+	log        Log
 	generation atomic.Uint64
 	// These signal that the foreign keys may have changed, and that a caller has missed them.
 	redefined, missed notify.Wakeup
@@ -54,6 +55,7 @@ type Index struct {
 	tables   map[statement.Object]uint64
 	defined  map[statement.Name]uint64 // the position of the last DDL in each schema
 	all      uint64                    // the position of the last change that may affect any table
+	last     uint64                    // the position of the last transaction
 	listedAt uint64                    // the generation for which parents is valid
 	// parents maps each table that foreign key actions can change to the tables that cause them.
 	// Like tables, it also has entries in statement.AnySchema.
@@ -63,9 +65,9 @@ type Index struct {
 
 // New returns an empty index. The index knows nothing about earlier transactions, so the first call
 // of Record must mark all tables as changed. To do that, the caller must pass true for isStatement.
-func New(cascades Cascades) *Index {
+func New(cascades Cascades, log Log) *Index {
 	return &Index{
-		cascades: cascades, redefined: notify.NewWakeup(), missed: notify.NewWakeup(),
+		cascades: cascades, log: log, redefined: notify.NewWakeup(), missed: notify.NewWakeup(),
 		tables: map[statement.Object]uint64{}, defined: map[statement.Name]uint64{},
 	}
 }
@@ -77,6 +79,7 @@ func New(cascades Cascades) *Index {
 func (x *Index) Record(position uint64, events []byte, isStatement bool) {
 	x.mu.Lock()
 	defer x.mu.Unlock()
+	x.last = position
 	attributed := false
 	for event := range binlog.LeadingEvents(events) {
 		if m, ok := rowevent.ReadMapHead(event); ok {
@@ -120,30 +123,27 @@ func inAnySchema(name statement.Name) statement.Object {
 // privileges.
 func (x *Index) Generation() uint64 { return x.generation.Load() }
 
-// Unchanged is like ObjectsUnchanged, for the objects with the given names in all schemas.
+// Unchanged reports whether the tables with the given names, in all schemas, are unchanged since
+// the log position after.
 func (x *Index) Unchanged(names []statement.Name, after uint64) bool {
-	objects := make([]statement.Object, len(names))
+	tables := make([]statement.Object, len(names))
 	for i, name := range names {
-		objects[i] = inAnySchema(name)
+		tables[i] = inAnySchema(name)
 	}
-	return x.unchanged(objects, after)
-}
-
-// ObjectsUnchanged reports whether all of the objects are unchanged since the log position after.
-func (x *Index) ObjectsUnchanged(objects []statement.Object, after uint64) bool {
-	return x.unchanged(slices.Clone(objects), after)
-}
-
-// unchanged overwrites the slice.
-func (x *Index) unchanged(objects []statement.Object, after uint64) bool {
 	x.mu.Lock()
 	defer x.mu.Unlock()
+	return x.knowsTablesAfter(after) && !x.changedSince(tables, after)
+}
+
+// knowsTablesAfter reports whether the index can name all tables that have changed after a log
+// position. The caller holds x.mu.
+func (x *Index) knowsTablesAfter(after uint64) bool {
 	// The foreign keys must be known as of that position. A later foreign key is DDL, which changes its child table.
 	if x.anySince(x.listedAt, func(d *definition) bool { return d.position <= after }) {
 		x.missed.Send()
 		return false
 	}
-	return x.all <= after && !x.changedSince(objects, after)
+	return x.all <= after
 }
 
 // changedSince reports whether any of the tables has changed after a log position, directly or
@@ -153,7 +153,7 @@ func (x *Index) changedSince(pending []statement.Object, after uint64) bool {
 	for len(pending) > 0 {
 		t := pending[len(pending)-1]
 		pending = pending[:len(pending)-1]
-		if x.tables[t] > after {
+		if x.tables[t] > after || (t == statement.AnyTable && x.last > after) {
 			return true
 		}
 		if parents := x.parents[t]; len(parents) > 0 && !visited[t] {

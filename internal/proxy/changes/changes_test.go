@@ -26,7 +26,7 @@ func TestChangeOfParentAffectsItsDescendants(t *testing.T) {
 				"a.b.item":   {"s.orders", "s.refund"},
 				"s.country":  {"s.city"},
 			}, nil
-		})
+		}, nil)
 		x.Record(1, nil, true)
 		if x.Unchanged(nil, 1) {
 			t.Fatal("tables count as unchanged before the foreign keys are known")
@@ -49,7 +49,7 @@ func TestChangeOfParentAffectsItsDescendants(t *testing.T) {
 func TestTablesOfOtherSchemasDoNotCount(t *testing.T) {
 	x := New(func(context.Context) (map[string][]string, error) {
 		return map[string][]string{"s.orders": {"other.item"}, "other.orders": {"s.item"}}, nil
-	})
+	}, nil)
 	x.Record(1, nil, true)
 	if err := x.listParents(t.Context()); err != nil {
 		t.Fatal(err)
@@ -61,7 +61,8 @@ func TestTablesOfOtherSchemasDoNotCount(t *testing.T) {
 		{Schema: "other", Name: "item"}: false, {Name: "item"}: false, {Schema: "s", Name: "item"}: true,
 		{Schema: "s", Name: "p"}: false, {Schema: "other", Name: "p"}: true,
 	} {
-		if got := x.ObjectsUnchanged([]statement.Object{statement.ObjectOf(table.Schema, table.Name)}, 1); got != want {
+		rows := statement.Rows{Object: statement.ObjectOf(table.Schema, table.Name)}
+		if got := x.FirstChanged([]statement.PastRead{{Rows: rows, After: 1}}) < 0; got != want {
 			t.Errorf("%v: unchanged = %t", table, got)
 		}
 	}
@@ -93,7 +94,7 @@ func TestStatementAffectsOnlyItsObjects(t *testing.T) {
 		"FLUSH PRIVILEGES":                                 {redefined: true, logins: true},
 	} {
 		synctest.Test(t, func(t *testing.T) {
-			x := New(func(context.Context) (map[string][]string, error) { return nil, nil })
+			x := New(func(context.Context) (map[string][]string, error) { return nil, nil }, nil)
 			x.Record(1, nil, true)
 			go x.Run(t.Context())
 			synctest.Wait()
@@ -119,7 +120,7 @@ func TestStatementAffectsOnlyItsObjects(t *testing.T) {
 }
 
 func TestDroppedTriggerMayBelongToAnyTable(t *testing.T) {
-	x := New(nil)
+	x := New(nil, nil)
 	x.Record(1, logged("DROP TABLE other"), true)
 	x.Record(2, logged("DROP TRIGGER g"), true)
 	x.Record(3, logged("DROP TABLE other"), true)

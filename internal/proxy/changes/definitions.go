@@ -83,6 +83,10 @@ func (x *Index) Redefined(names []statement.Name, generation uint64) bool {
 func (x *Index) RedefinedAfter(names []statement.Name, position uint64) bool {
 	x.mu.Lock()
 	defer x.mu.Unlock()
+	return x.redefinedAfter(names, position)
+}
+
+func (x *Index) redefinedAfter(names []statement.Name, position uint64) bool {
 	oldest := x.Generation() - min(x.Generation(), maxDefinitions)
 	return x.definitions[oldest%maxDefinitions].position > position ||
 		x.anySince(oldest, func(d *definition) bool { return d.position > position && d.affects(names) })

@@ -15,10 +15,11 @@ var accountSchema = statement.NameOf("mysql")
 
 // interval holds what the transactions between two log positions have changed.
 type interval struct {
-	index      *Index
-	generation uint64 // at its end
-	tables     []statement.Object
-	schemas    []statement.Name // those with changed definitions
+	index          *Index
+	after, through uint64
+	generation     uint64 // at its end
+	tables         []statement.Object
+	schemas        []statement.Name // those with changed definitions
 }
 
 // Since returns a function that reports whether reads can show a transaction that follows a log
@@ -27,7 +28,7 @@ type interval struct {
 func (x *Index) Since(after uint64) func(*statement.SnapshotReads) bool {
 	x.mu.Lock()
 	defer x.mu.Unlock()
-	in, changed := interval{index: x, generation: x.Generation()}, map[statement.Object]bool{}
+	in, changed := interval{index: x, after: after, through: x.last, generation: x.Generation()}, map[statement.Object]bool{}
 	for t, position := range x.tables {
 		if position > after && t.Schema != statement.AnySchema {
 			changed[t] = true
@@ -72,13 +73,26 @@ func (x *Index) addCascades(changed map[statement.Object]bool) bool {
 }
 
 func (in *interval) showsIn(reads *statement.SnapshotReads) bool {
-	isRead := func(t statement.Object) bool { return reads.HasTable(t.Schema, t.Name) }
-	if slices.ContainsFunc(in.tables, isRead) || (reads.Dictionary && slices.ContainsFunc(in.schemas, reads.HasSchema)) {
+	if reads.Dictionary && slices.ContainsFunc(in.schemas, reads.HasSchema) {
 		return true
+	}
+	var lookups []*lookup
+	for _, rows := range reads.Tables {
+		if slices.ContainsFunc(in.tables, rows.Includes) {
+			lookups = append(lookups, &lookup{PastRead: statement.PastRead{Rows: rows, After: in.after}})
+		}
+	}
+	return in.renamesAny(reads.Tables) || in.index.search(lookups, in.through) != nil
+}
+
+// renamesAny reports whether a statement after the interval may have moved rows to one of the tables.
+func (in *interval) renamesAny(tables []statement.Rows) bool {
+	isRead := func(t statement.Object) bool {
+		return slices.ContainsFunc(tables, func(rows statement.Rows) bool { return rows.Includes(t) })
 	}
 	x := in.index
 	x.mu.Lock()
 	defer x.mu.Unlock()
-	return len(reads.Tables) > 0 &&
+	return len(tables) > 0 &&
 		x.anySince(in.generation, func(d *definition) bool { return d.unknown || (d.renames && slices.ContainsFunc(d.objects, isRead)) })
 }

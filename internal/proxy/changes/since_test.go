@@ -7,11 +7,12 @@ import (
 
 	"github.com/phxsql/phxsql/internal/proxy/statement"
 	"github.com/phxsql/phxsql/internal/sql/sqltext"
+	"github.com/phxsql/phxsql/internal/sql/syntax"
 )
 
 func readsOf(text, schema string) *statement.SnapshotReads {
-	reads := statement.SnapshotReadsOf(sqltext.Tokenize(text, sqltext.Mode{}))
-	reads.InSchema(schema)
+	var reads statement.SnapshotReads
+	reads.Add(new(statement.SnapshotReadsOf(syntax.ParseText(text, sqltext.Mode{}), statement.Bindings{PlainStrings: true})), schema)
 	return &reads
 }
 
@@ -19,7 +20,7 @@ func TestSinceKeepsTheChangesUpToItsCall(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		x := New(func(context.Context) (map[string][]string, error) {
 			return map[string][]string{"s.orders": {"s.item"}, "s.item": {"other.refund"}}, nil
-		})
+		}, nil)
 		x.Record(1, nil, true)
 		go x.Run(t.Context())
 		synctest.Wait()
@@ -72,7 +73,7 @@ func TestSinceKeepsTheChangesUpToItsCall(t *testing.T) {
 }
 
 func TestSinceAssumesWhatItDoesNotKnow(t *testing.T) {
-	x := New(func(context.Context) (map[string][]string, error) { return nil, nil })
+	x := New(func(context.Context) (map[string][]string, error) { return nil, nil }, nil)
 	x.Record(1, nil, true)
 	x.Record(2, tableMap("parent"), false)
 	child, unrelated := readsOf("TABLE child", "s"), readsOf("TABLE unrelated", "s")

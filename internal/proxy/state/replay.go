@@ -33,6 +33,7 @@ type Replay struct {
 	steps      []plannedStep
 	start      *sessionPoint     // see Transcript.start
 	variables  []earlierVariable // those that the replay must begin with
+	unverified pastReads         // see checkLog
 }
 
 // lend makes a step's prepared statement known to the session as it was then, until the result is called.
@@ -100,6 +101,9 @@ func (r *Replay) Run(conn Replayer, claim Claim) error {
 	sameStatus := tx.mayHaveBegun || (s.tx.status^tx.status)&sessionStatus == 0
 	if refused(err) || (err == nil && (!sameStatus || !s.settings.equal(settings))) {
 		err = ReplayDiffers
+	}
+	if err == nil {
+		err = r.checkLog(claim)
 	}
 	if err == nil {
 		err = r.noteSnapshot(claim)
@@ -189,7 +193,7 @@ func (r *Replay) repeatAll(conn Replayer, claim Claim) (err error) {
 	for i := range r.steps {
 		if p := &r.steps[i]; r.locks(p) {
 			fixedKeys := p.insert != nil && p.insert.Rows() > 0 && (p.forced || p.insertID == 0)
-			statements[i] = order.Statement{Ended: p.began.Add(p.took), Tables: p.access.Tables, Commutes: fixedKeys}
+			statements[i] = order.Statement{Ended: p.began.Add(p.took), Tables: p.tableNames(), Commutes: fixedKeys}
 		}
 	}
 	times := r.startTimes(claim.Offset)

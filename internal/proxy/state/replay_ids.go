@@ -82,6 +82,16 @@ func (r *Replay) examineTargets(server server, shared *TableCache) error {
 		if err := checkDefaults(p, read, temporary); err != nil {
 			return r.blame(p, err)
 		}
+		definition := temporary[p.changed]
+		if definition == nil && len(p.access.Limited) > 0 && p.access.Limited[0].Where != nil && !p.failed {
+			var err error
+			if definition, err = read(p.changed); err != nil {
+				return r.blame(p, err)
+			}
+		}
+		if err := r.checkLimit(p, definition); err != nil {
+			return r.blame(p, err)
+		}
 		if p.upsert != nil && p.upsert.tableChanged && !statement.ConflictsInOneKey(definitions[p.access.Targets[0]], p.upsert.insert) {
 			return r.blame(p, ReplayChanged)
 		}

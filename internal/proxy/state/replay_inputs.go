@@ -6,10 +6,11 @@ import (
 
 	"github.com/phxsql/phxsql/internal/mysql/wire"
 	"github.com/phxsql/phxsql/internal/proxy/statement"
+	"github.com/phxsql/phxsql/internal/sql/sqltext"
 )
 
 // A write stores the same rows again only if its inputs are the same. Locks guarantee that for most of them. For the
-// others, the replicated log must show that their tables have not changed.
+// others, the replicated log must show that their rows have not changed.
 
 // isolation is a value of transaction_isolation, or empty if it is not known.
 type isolation string
@@ -37,10 +38,10 @@ func (s *Session) isolation() isolation {
 func (i isolation) locksGaps() bool  { return i == repeatableRead || i == serializable }
 func (i isolation) locksReads() bool { return i == serializable || i == "" }
 
-// Changes is the log's record of changed tables and routines.
+// Changes is the log's record of changed rows and routines.
 type Changes interface {
-	// ObjectsUnchanged reports whether none of the objects has changed after a log position.
-	ObjectsUnchanged(objects []statement.Object, after uint64) bool
+	// FirstChanged returns the index of a read whose rows may have changed since, or -1.
+	FirstChanged(reads []statement.PastRead) int
 	// Since returns a function that reports whether reads can show a change between a log position and this call. It
 	// returns nil if there is none.
 	Since(after uint64) func(*statement.SnapshotReads) bool
@@ -49,38 +50,110 @@ type Changes interface {
 // CheckInputs returns ReplayChanged unless each write would store the same rows again. The record of changes must
 // cover the old master's whole epoch. The interrupted command can be nil.
 func (r *Replay) CheckInputs(changes Changes, interrupted *Command, programs Programs) error {
-	unchanged := func(names []statement.Object, after uint64) bool {
-		return len(names) == 0 || changes.ObjectsUnchanged(names, after)
-	}
+	var inputs pastReads
 	for i := range r.steps {
 		p := &r.steps[i]
-		names, after, logged := r.unlockedInputs(p)
-		if !logged || !unchanged(names, after) || !unchanged(p.procedures, p.position) {
+		rows, after, logged := r.unlockedInputs(p)
+		if !logged {
 			return r.blame(p, ReplayChanged)
 		}
+		inputs.add(p, after, rows...)
+		inputs.add(p, p.position, p.procedures...)
 		if p.upsert != nil && !r.isolation.locksGaps() { // Run decides, when it has the table's definition
-			p.upsert.tableChanged = r.isolation != readCommitted || !unchanged(p.access.Named, p.position)
+			p.upsert.tableChanged = r.isolation != readCommitted || !unchanged(changes, p.access.Named, p.position)
 		}
+	}
+	if p := inputs.firstChanged(changes); p != nil {
+		return r.blame(p, ReplayChanged)
 	}
 	// The lost response may have been the error of a deadlock, which has given the transaction's locks to a rival.
 	received := max(r.transcript.log.Chosen, r.transcript.log.Received)
-	if interrupted != nil && r.mayWait(interrupted, programs) && !unchanged(r.lockedTables(), received) {
+	if interrupted != nil && r.mayWait(interrupted, programs) && !unchanged(changes, r.lockedTables(), received) {
 		return ReplayChanged
 	}
 	return nil
 }
 
-// unlockedInputs returns the tables that a step may have stored data from without locking them, and the log
-// position of that data. The last result is false if the log cannot show a change of the inputs.
-func (r *Replay) unlockedInputs(p *plannedStep) (names []statement.Object, position uint64, logged bool) {
-	switch {
-	case !p.stores || p.failed:
-		return nil, 0, true
-	case r.isolation.locksGaps(): // any earlier step may have taken the snapshot
-		return p.access.Unlocked, r.steps[0].position, true
+// pastReads collects reads of several steps, so that the log is searched only once.
+type pastReads struct {
+	reads []statement.PastRead
+	steps []*plannedStep // for each read
+}
+
+func (all *pastReads) add(p *plannedStep, after uint64, rows ...statement.Rows) {
+	for _, r := range rows {
+		all.reads = append(all.reads, statement.PastRead{Rows: r, After: after})
+		all.steps = append(all.steps, p)
 	}
-	names = slices.Concat(p.access.Unlocked, p.access.NeedGaps)
-	return names, p.position, !p.access.Ignores && (r.isolation == readCommitted || len(names) == 0)
+}
+
+// firstChanged returns a step whose rows may have changed, or nil.
+func (all *pastReads) firstChanged(changes Changes) *plannedStep {
+	if i := changes.FirstChanged(all.reads); i >= 0 {
+		return all.steps[i]
+	}
+	return nil
+}
+
+// unchanged reports whether no row of the tables has changed after a log position.
+func unchanged(changes Changes, tables []statement.Rows, after uint64) bool {
+	reads := make([]statement.PastRead, len(tables))
+	for i, t := range tables {
+		reads[i] = statement.PastRead{Rows: statement.Rows{Object: t.Object}, After: after}
+	}
+	return changes.FirstChanged(reads) < 0
+}
+
+// unlockedInputs returns the rows that a step may have stored data from without locking them, and the log
+// position of that data. The last result is false if the log cannot show a change of the inputs.
+func (r *Replay) unlockedInputs(p *plannedStep) (rows []statement.Rows, position uint64, logged bool) {
+	if !p.stores || p.failed {
+		return nil, 0, true
+	}
+	rows = p.access.Unlocked
+	if !r.isolation.locksGaps() {
+		rows = slices.Concat(rows, p.access.NeedGaps)
+	}
+	position, logged = r.inputPosition(p)
+	return rows, position, (logged || len(rows) == 0) && (r.isolation.locksGaps() || !p.access.Ignores)
+}
+
+// inputPosition returns the log position up to which a step has certainly seen all transactions. The
+// second result is false if it may also have seen changes that the log does not have.
+func (r *Replay) inputPosition(p *plannedStep) (position uint64, logged bool) {
+	if r.isolation.locksGaps() { // any earlier step may have taken the snapshot
+		return r.steps[0].position, true
+	}
+	return p.position, r.isolation == readCommitted
+}
+
+// checkLimit treats the rows of a write with LIMIT as unlocked inputs. That is not necessary if the
+// write selects its row by a unique key, because its LIMIT then has no choice.
+func (r *Replay) checkLimit(p *plannedStep, definition sqltext.Tokens) error {
+	if !p.stores || p.failed || len(p.access.Limited) == 0 || statement.SelectsOneRow(definition, p.access.Limited[0].Where) {
+		return nil
+	}
+	position, logged := r.inputPosition(p)
+	if !logged {
+		return ReplayChanged
+	}
+	r.unverified.add(p, position, p.access.Limited...)
+	return nil
+}
+
+// checkLog is called after the steps have run, for the reads that only the definitions of their
+// tables have revealed.
+func (r *Replay) checkLog(claim Claim) error {
+	if len(r.unverified.reads) == 0 {
+		return nil
+	}
+	if err := claim.CatchUp(); err != nil { // the recovery phase does not hold back the server's own events
+		return ReplayLate
+	}
+	if p := r.unverified.firstChanged(claim.Changes); p != nil {
+		return r.blame(p, ReplayChanged)
+	}
+	return nil
 }
 
 // mayWait reports whether a command can wait for a row lock, or otherwise release the transaction's locks.
@@ -100,16 +173,16 @@ func (r *Replay) mayWait(c *Command, programs Programs) bool {
 
 // lockedTables includes the tables in which the steps have locked existing rows. A rival's use of a new row's key
 // shows in the response.
-func (r *Replay) lockedTables() (names []statement.Object) {
+func (r *Replay) lockedTables() (tables []statement.Rows) {
 	for i := range r.steps {
 		switch p := &r.steps[i]; {
 		case p.insert != nil:
-			names = append(names, p.access.NeedGaps...)
+			tables = append(tables, p.access.NeedGaps...)
 		case r.locks(p):
-			names = append(names, p.access.Named...)
+			tables = append(tables, p.access.Named...)
 		}
 	}
-	return names
+	return tables
 }
 
 func (r *Replay) locks(p *plannedStep) bool { return p.access.Locks || r.isolation.locksReads() }

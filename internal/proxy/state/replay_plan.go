@@ -8,13 +8,15 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/wire"
 	"github.com/phxsql/phxsql/internal/proxy/statement"
 	"github.com/phxsql/phxsql/internal/sql/sqltext"
+	"github.com/phxsql/phxsql/internal/sql/syntax"
 )
 
 // plannedStep is a step with all that its text, and the programs that it may use, say about it.
 type plannedStep struct {
 	step
 	access     statement.Access // its targets have schemas, and the statement's own comes first
-	procedures []statement.Object
+	changed    statement.Table  // the first table of its own write, with a schema
+	procedures []statement.Rows
 	variables  []string // the user variables that it may read
 	assigned   []statement.Assignment
 	reads      statement.Effects
@@ -45,6 +47,13 @@ type plannedStep struct {
 
 func (p *plannedStep) storesInSession() bool {
 	return len(p.assigned) > 0 || p.reads&statement.SetsInsertID != 0 || p.access.SetsInsertID
+}
+
+func (p *plannedStep) tableNames() (names []statement.Name) {
+	for _, t := range p.access.Named {
+		names = append(names, t.Name)
+	}
+	return names
 }
 
 // lastValues are the values that each statement overwrites, including the proxy's own.
@@ -106,7 +115,7 @@ func (c *Command) plan(p *plannedStep, programs Programs) bool {
 	if only == nil || len(c.Analysis.Statements) != 1 {
 		return false
 	}
-	tokens := only.Tokens()
+	tokens := syntax.Of(only).Tokens
 	switch st := &c.Analysis.Statements[0]; {
 	case st.Schema != "":
 		p.selectsSchema = true
@@ -121,16 +130,17 @@ func (c *Command) plan(p *plannedStep, programs Programs) bool {
 		p.listsVariables = true
 		return true
 	}
-	return c.planQuery(p, tokens, programs)
+	return c.planQuery(p, syntax.Of(only), programs)
 }
 
 // planQuery is like plan for a statement that can have expressions.
-func (c *Command) planQuery(p *plannedStep, tokens sqltext.Tokens, programs Programs) bool {
+func (c *Command) planQuery(p *plannedStep, outline *syntax.Statement, programs Programs) bool {
+	tokens := outline.Tokens
 	indirect, ok := c.leavesSessionUnchanged(tokens, programs)
 	if !ok {
 		return false
 	}
-	c.planAccess(p, tokens, programs)
+	c.planAccess(p, outline, programs)
 	p.reads = c.Analysis.Effects
 	p.assigned = slices.Clone(c.Analysis.Statements[0].Assigned)
 	p.stores = p.access.Writes || p.storesInSession()
@@ -141,6 +151,9 @@ func (c *Command) planQuery(p *plannedStep, tokens sqltext.Tokens, programs Prog
 	c.planInsert(p, tokens, indirect)
 	if p.access.Sequence && p.access.Clock { // a replay stops the clock for the whole command
 		return false
+	}
+	if outline.Unknown { // the error of invalid SQL must recur, and such a statement stores nothing
+		return p.failed
 	}
 	// A query's use of these values shows in its response, but a write could store other ones unnoticed.
 	uncertain := (p.access.Uncertain && (p.access.Writes || !c.assignsKnownValues())) || p.reads&lastValues != 0
@@ -196,14 +209,19 @@ func (c *Command) leavesSessionUnchanged(tokens sqltext.Tokens, programs Program
 }
 
 // planAccess combines the statement with the programs that it may use.
-func (c *Command) planAccess(p *plannedStep, tokens sqltext.Tokens, programs Programs) {
-	own := statement.AccessOf(tokens)
+func (c *Command) planAccess(p *plannedStep, outline *syntax.Statement, programs Programs) {
+	bindings := c.bindings()
+	own := statement.AccessOf(outline, bindings)
+	for t := range outline.AllTables(syntax.Changes) {
+		p.changed = statement.Table{Schema: cmp.Or(t.Schema, c.Schema), Name: t.Name.Name}
+		break
+	}
 	cascades, _ := c.session.Variable("enable_cascade_triggers") // the text does not name the tables of those triggers
 	own.Uncertain = own.Uncertain || statement.IsSystemSchema(c.Schema) || cascades == "ON"
 	inputs, _ := c.inputs(programs)
 	inputs[0].Access = own
 	used := usedInputs(inputs, own.Calls)
-	p.snapshot = statement.SnapshotReadsOf(tokens)
+	p.snapshot.Add(new(statement.SnapshotReadsOf(outline, bindings)), c.Schema)
 	addSnapshotReads(&p.snapshot, used)
 	for _, in := range used {
 		if in.AnyVariable || len(in.Variables) > 0 || slices.ContainsFunc(in.Arguments, func(a statement.Argument) bool { return !isOutput(a, inputs) }) {
@@ -211,7 +229,7 @@ func (c *Command) planAccess(p *plannedStep, tokens sqltext.Tokens, programs Pro
 			p.routineReadsVariables = p.routineReadsVariables || in.Routine
 		}
 		if in.Procedure != "" {
-			p.procedures = append(p.procedures, statement.ObjectOf(in.Schema, in.Procedure))
+			p.procedures = append(p.procedures, statement.Rows{Object: statement.ObjectOf(in.Schema, in.Procedure)})
 		}
 		p.access.Add(&in.Access, in.Schema)
 		for _, target := range in.Access.Targets {
@@ -223,6 +241,17 @@ func (c *Command) planAccess(p *plannedStep, tokens sqltext.Tokens, programs Pro
 		}
 	}
 	p.variables = append(p.variables, variablesOf(inputs)...)
+}
+
+// bindings returns what the constants of the command's text depend on.
+func (c *Command) bindings() statement.Bindings {
+	isPlain := func(s *settings) bool {
+		plain := []string{"utf8mb4", "utf8mb3", "utf8", "latin1", "ascii", "binary"}
+		return s != nil && slices.Contains(plain, s.client) && slices.Contains(plain, s.connection)
+	}
+	plain := isPlain(c.settings) && isPlain(c.session.settings) && (c.prepared == nil || isPlain(c.prepared.settings))
+	alone := len(c.Analysis.Statements) == 1 // otherwise an earlier statement can change the character sets
+	return statement.Bindings{Parameters: c.Parameters(), PlainStrings: plain && alone}
 }
 
 // usedInputs omits the procedures unless the text or another program has a CALL. A table or a column then has their name.
@@ -242,7 +271,7 @@ func (r *Replay) keepsValueWithoutLock() bool {
 	kept := false
 	for i := range r.steps {
 		p := &r.steps[i]
-		keeps := p.storesInSession() && (p.access.Locks || len(p.access.Tables) > 0)
+		keeps := p.storesInSession() && (p.access.Locks || len(p.access.Named) > 0)
 		kept = kept || keeps
 		if (kept && p.rollsBack) || (keeps && p.failed) {
 			return true

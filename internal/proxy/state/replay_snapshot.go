@@ -6,13 +6,14 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/rewrite"
 	"github.com/phxsql/phxsql/internal/mysql/wire"
 	"github.com/phxsql/phxsql/internal/proxy/statement"
+	"github.com/phxsql/phxsql/internal/sql/syntax"
 )
 
 // No server can take a snapshot in the past, so a replay moves that of a REPEATABLE READ
 // transaction. Equal responses show that the move has not affected the earlier reads, but say
 // nothing about later ones. For example, a report reads the accounts, a payment commits, the master
 // changes, and the report then sums the payments. So the transaction keeps the list of the tables
-// that have changed between its two snapshots, and is lost at a statement that may read one of them.
+// that have changed between its two snapshots, and is lost at a statement that may read a changed row.
 
 // movedSnapshot stands for the commits that a replayed transaction's snapshot has gained.
 type movedSnapshot struct {
@@ -68,20 +69,24 @@ func (c *Command) snapshotReads(programs Programs) (reads statement.SnapshotRead
 		return reads, false
 	}
 	usesPrograms := false
+	bindings, schemas := c.bindings(), c.Schemas()
+	if p := c.prepared; p != nil && p.settings != nil { // it keeps the default schema of its preparation
+		schemas = []string{p.settings.schema}
+	}
 	for i := range statements {
-		st, tokens := &statements[i], script.Statements[i].Tokens()
+		st, outline := &statements[i], syntax.Of(&script.Statements[i])
 		if st.Kind == statement.Commit || st.Kind == statement.Rollback || st.Begins {
 			break
 		}
 		if st.Kind == statement.Execute || st.Kind == statement.Compound {
 			return reads, false
 		}
-		reads.Add(new(statement.SnapshotReadsOf(tokens)))
-		use := st.TransactionUse(tokens, statement.NeedsMaster, true) // as if each function were a stored one
+		own := statement.SnapshotReadsOf(outline, bindings)
+		for _, schema := range schemas {
+			reads.Add(&own, schema)
+		}
+		use := st.TransactionUse(outline.Tokens, statement.NeedsMaster, true) // as if each function were a stored one
 		usesPrograms = usesPrograms || (use != statement.UsesSession && use != statement.ChecksSession) || st.Lock != nil
-	}
-	for _, schema := range c.Schemas() {
-		reads.InSchema(schema)
 	}
 	if !usesPrograms {
 		return reads, true
@@ -92,13 +97,12 @@ func (c *Command) snapshotReads(programs Programs) (reads statement.SnapshotRead
 	return reads, indirect&statement.RunsDynamicSQL == 0
 }
 
-// addSnapshotReads adds the reads of stored programs, and the default schemas of all texts.
+// addSnapshotReads adds the reads of stored programs.
 func addSnapshotReads(reads *statement.SnapshotReads, inputs []*statement.Inputs) {
 	for _, in := range inputs {
 		if in.Stored {
-			reads.Add(&in.Access.Snapshot)
+			reads.Add(&in.Access.Snapshot, in.Schema)
 			reads.AnySchema = reads.AnySchema || in.Schema == ""
 		}
-		reads.InSchema(in.Schema)
 	}
 }

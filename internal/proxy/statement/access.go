@@ -1,9 +1,12 @@
 package statement
 
 import (
+	"slices"
+
 	"github.com/phxsql/phxsql/internal/sql/builtin"
 	"github.com/phxsql/phxsql/internal/sql/ddl"
 	"github.com/phxsql/phxsql/internal/sql/sqltext"
+	"github.com/phxsql/phxsql/internal/sql/syntax"
 )
 
 // Access describes how a statement or a stored program uses tables. A replay needs it, because the response to a
@@ -25,11 +28,12 @@ type Access struct {
 	// Clock is set if it may call a function that reads the clock.
 	Clock bool
 
-	// These lists can have any identifier of the text. Named includes all tables. Unlocked includes those that may
-	// be read without locks, and NeedGaps those that are fully locked only from REPEATABLE READ upward.
-	Named, Unlocked, NeedGaps []Object
-	// Tables has few names other than tables, but can be incomplete.
-	Tables []Name
+	// Named has all tables, without conditions. Unlocked has the rows that it may read without locks,
+	// and NeedGaps those that are fully locked only from REPEATABLE READ upward.
+	Named, Unlocked, NeedGaps []Rows
+	// Limited has the rows of a client's UPDATE or DELETE that it would lock if it had no LIMIT. They
+	// count as Unlocked, unless the statement can match only one row; see SelectsOneRow.
+	Limited []Rows
 	// Targets are the tables whose column defaults it may store, and those that a program updates.
 	Targets []Table
 	// Snapshot is not set for SHOW; see SnapshotReadsOf.
@@ -50,37 +54,31 @@ func (a *Access) Add(b *Access, defaultSchema string) {
 	a.Named = appendInSchema(a.Named, b.Named, defaultSchema)
 	a.Unlocked = appendInSchema(a.Unlocked, b.Unlocked, defaultSchema)
 	a.NeedGaps = appendInSchema(a.NeedGaps, b.NeedGaps, defaultSchema)
-	a.Tables = append(a.Tables, b.Tables...)
+	a.Limited = appendInSchema(a.Limited, b.Limited, defaultSchema)
 }
 
 // AccessOf analyzes a client's statement, whose response reports the rows that it has matched.
-func AccessOf(s sqltext.Tokens) Access {
+func AccessOf(s *syntax.Statement, b Bindings) Access {
 	var a Access
-	if s.Is(0, "show") { // its keywords do not have their usual meaning
-		a.Unlocked = objects(s)
-		return a
-	}
-	a.statement(s, true)
-	a.compact()
+	a.text(s, newConditionReader(s.Tokens, b))
+	a.Uncertain = a.Uncertain || (s.Kind != syntax.Show && IsUncertain(s.Tokens)) // in SHOW, keywords have other meanings
 	return a
 }
 
-// accessOfProgram analyzes the body of a routine or a trigger, or the query of a view.
-func accessOfProgram(body sqltext.Tokens, kind ddl.Kind) Access {
+// accessOfProgram analyzes the definition of a routine, a trigger or a view. The tokens are those after its head.
+func accessOfProgram(definition *syntax.Statement, body sqltext.Tokens, kind ddl.Kind) Access {
 	procedure := kind == ddl.Procedure
-	a := Access{Uncertain: procedure && findKeyword(body, committingWords...) >= 0}
-	for i, s := range body.Parts() {
-		a.Sequence = a.Sequence || (procedure && i > 0 && len(s) > 1) // END alone is no statement
-		a.statement(s, false)
-		set := findKeyword(s, "set")
-		a.Uncertain = a.Uncertain || (set >= 0 && s.Is(set+1, "password", "default") && findKeyword(s[:set], "update", "insert") < 0)
+	a := Access{Uncertain: IsUncertain(body) || (procedure && findKeyword(body, committingWords...) >= 0)}
+	a.text(definition, nil)
+	statements := 0
+	for s := range definition.All() {
+		if s != definition && s.Kind != syntax.Block {
+			statements++
+		}
+		a.Uncertain = a.Uncertain || (s.Kind == syntax.Set && s.Tokens.Is(1, "password", "default"))
 	}
-	if kind == ddl.View { // the server does not store a view's locking clause
-		a.read(body, false)
-		a.Snapshot.plainRead(body)
-	}
+	a.Sequence = procedure && statements > 1
 	a.SetsInsertID = (procedure || kind == ddl.View) && setsInsertID(body)
-	a.compact()
 	return a
 }
 
@@ -102,121 +100,119 @@ var committingWords = []string{
 	"binlog", "unlock", "global", "persist", "persist_only", "resource",
 }
 
-func (a *Access) compact() {
-	a.Named, a.Unlocked, a.NeedGaps = sortedObjects(a.Named), sortedObjects(a.Unlocked), sortedObjects(a.NeedGaps)
-	for _, names := range []*[]Name{&a.Tables, &a.Snapshot.Tables, &a.Snapshot.Schemas} {
-		*names = sortedNames(*names)
+// text adds a statement and those that are nested in it. The reader is nil for a stored program.
+func (a *Access) text(outermost *syntax.Statement, conditions *conditionReader) {
+	a.Clock = ReadsClock(identifiers(outermost.Tokens))
+	if findKeyword(outermost.Tokens, "match") >= 0 { // the relevance of a row depends on all others
+		conditions = nil
 	}
+	for s := range outermost.All() {
+		a.statement(s, outermost.Kind != syntax.Definition || !isProgram(outermost.DDL), conditions)
+	}
+	if outermost.Unknown {
+		all := Rows{Object: AnyTable}
+		a.Writes, a.Locks = true, true
+		a.Calls, a.Uncertain = true, true
+		a.Named, a.Unlocked = append(a.Named, all), append(a.Unlocked, all)
+		a.Snapshot.Add(&SnapshotReads{Tables: []Rows{all}, Dictionary: true, AnySchema: true}, "")
+	}
+	for _, rows := range []*[]Rows{&a.Named, &a.Unlocked, &a.NeedGaps, &a.Snapshot.Tables} {
+		*rows = compactRows(*rows)
+	}
+	a.Snapshot.Schemas = sortedNames(a.Snapshot.Schemas)
 }
 
-// statement adds a simple statement, with any conditions that precede it in a program.
-func (a *Access) statement(s sqltext.Tokens, reported bool) {
-	a.Named = append(a.Named, objects(s)...)
-	a.Clock = a.Clock || ReadsClock(identifiers(s))
-	a.Calls = a.Calls || findKeyword(s, "call") >= 0
-	a.Uncertain = a.Uncertain || IsUncertain(s)
-	a.Snapshot.qualifiers(s)
-	verb := -1
-	lockingRead := false
-	for i := range s {
-		switch {
-		case s.Match(i, "for", "update"), s.Match(i, "for", "share"), s.Match(i, "lock", "in"):
-			lockingRead = true
-		case verb < 0 && beginsWrite(s, i):
-			verb = i
-		case s.Is(i, "from", "join"):
-			a.Tables = append(a.Tables, nameAt(s, s.SkipAny(i+1, "(")))
+func isProgram(d *ddl.Statement) bool {
+	return d.Is(d.Verb, ddl.Procedure, ddl.Function, ddl.Trigger, ddl.View)
+}
+
+// statement adds one statement, without the nested ones. It is reported if a client has sent it.
+func (a *Access) statement(s *syntax.Statement, reported bool, conditions *conditionReader) {
+	lockingRead := slices.ContainsFunc(s.Blocks, func(b *syntax.QueryBlock) bool { return len(b.Locks) > 0 })
+	// The server does not store the locking clause of a view.
+	locksQuery := lockingRead && locksAllTables(s) && (s.DDL == nil || s.DDL.Kind != ddl.View)
+	a.Calls = a.Calls || s.Kind == syntax.Call
+	a.Writes = a.Writes || s.IsWrite()
+	a.Locks = a.Locks || s.IsWrite() || lockingRead
+	a.Ignores = a.Ignores || (s.Ignore && (!reported || s.Kind != syntax.Insert))
+	a.Snapshot.dictionary(s)
+	limit := slices.ContainsFunc(s.Blocks, func(b *syntax.QueryBlock) bool { return b.Limit != nil })
+	fullText := searchesText(s)
+	assignsDefault := s.Kind == syntax.Update && findKeyword(s.Tokens, "default") >= 0
+	for i := range s.Tables {
+		t := &s.Tables[i]
+		if t.Role&(syntax.Reads|syntax.Changes) == 0 {
+			continue
+		}
+		rows := conditions.rowsOf(t)
+		a.Named = append(a.Named, Rows{Object: rows.Object})
+		if t.Role&syntax.Inserts != 0 || (t.Role&syntax.Updates != 0 && (!reported || assignsDefault)) {
+			a.Targets = append(a.Targets, Table{t.Schema, t.Name.Name})
+		}
+		// Another server's plan can reach a LIMIT with other rows, and a full-text search locks no gaps.
+		escapesLocks := limit || fullText
+		switch changed := isChangeBlock(s, t.Block); {
+		case t.Role&syntax.Inserts != 0:
+			if !reported && t.Role != syntax.Inserts { // an upsert or REPLACE
+				a.NeedGaps = append(a.NeedGaps, rows)
+			}
+		case changed && t.Block.Joined == 1 && reported && !escapesLocks:
+			// The matched rows stay locked, and a further one would change the response.
+		case changed && t.Block.Joined == 1 && reported && !fullText:
+			a.Limited = append(a.Limited, rows)
+		case changed:
+			a.read(rows, reported || t.Block.Joined == 1, escapesLocks)
+		default: // a client's write locks the rows of its subqueries
+			a.read(rows, locksQuery || (reported && s.IsWrite()), escapesLocks)
 		}
 	}
-	a.Locks = a.Locks || lockingRead || verb >= 0
-	if verb >= 0 {
-		a.write(s[verb:], reported)
+}
+
+// read adds rows that the statement reads with locks, or else from the snapshot.
+func (a *Access) read(rows Rows, locked, escapesLocks bool) {
+	if locked && !escapesLocks {
+		a.NeedGaps = append(a.NeedGaps, rows)
+	} else {
+		a.Unlocked = append(a.Unlocked, rows)
 	}
-	query := findKeyword(s, "select", "table")
-	if query < 0 {
-		return
-	}
-	// A client's write locks the rows of its subqueries.
-	locked := (reported && verb >= 0) || (lockingRead && locksAllTables(s))
-	a.read(s[query:], locked && !escapesLocks(s))
-	if !locked && namesTable(s[query:]) {
-		a.Snapshot.plainRead(s[query:])
+	if !locked {
+		a.Snapshot.Tables = append(a.Snapshot.Tables, rows)
 	}
 }
 
-// locksAllTables reports whether the locking clause of a statement covers every table that the statement reads. A
-// clause covers only its own query block, and with OF only the tables that it lists. That list is not examined,
-// because an alias can be the name of another table.
-func locksAllTables(s sqltext.Tokens) bool {
-	blocks := 0
-	for i := range s {
-		switch {
-		case s.Is(i-1, ".", "@"):
-		case s.Is(i, "select", "table"), s.Match(i, "values", "row"):
-			blocks++
-		case s.Match(i, "for", "update", "of"), s.Match(i, "for", "share", "of"):
+// isChangeBlock reports whether a block is that of an UPDATE or a DELETE.
+func isChangeBlock(s *syntax.Statement, b *syntax.QueryBlock) bool {
+	return b != nil && b == s.Main && (s.Kind == syntax.Update || s.Kind == syntax.Delete)
+}
+
+// locksAllTables reports whether a statement with a locking clause has no other query, and locks all
+// tables of that query. With OF, a clause covers only the tables that it lists. That list is not
+// examined, because an alias can be the name of another table.
+func locksAllTables(s *syntax.Statement) bool {
+	queries := 0
+	for _, b := range s.Blocks {
+		if slices.ContainsFunc(b.Locks, func(clause sqltext.Tokens) bool { return clause.Is(2, "of") }) {
 			return false
 		}
-	}
-	return blocks == 1
-}
-
-func beginsWrite(s sqltext.Tokens, i int) bool {
-	if s.Is(i-1, ".", "@", "for") {
-		return false
-	}
-	return s.Is(i, "update", "delete") || (s.Is(i, "insert", "replace") && !s.Is(i+1, "("))
-}
-
-// write adds the tables that a DML statement changes or joins.
-func (a *Access) write(s sqltext.Tokens, reported bool) {
-	a.Writes = true
-	a.Ignores = a.Ignores || (IgnoresErrors(s) && (!reported || !s.Is(0, "insert")))
-	schema, name, _ := s.QualifiedName(s.SkipAny(1, WriteModifiers...))
-	a.Tables = append(a.Tables, NameOf(name))
-	if s.Is(0, "insert", "replace") || (s.Is(0, "update") && (!reported || findKeyword(s, "default") >= 0)) {
-		a.Targets = append(a.Targets, Table{schema, name})
-	}
-	if !reported && s.Is(0, "update", "delete") && joinsTables(s) {
-		a.Snapshot.plainRead(s)
-	}
-	switch {
-	case s.Is(0, "insert", "replace"):
-		if !reported && (s.Is(0, "replace") || IsUpsert(s)) {
-			a.NeedGaps = append(a.NeedGaps, ObjectOf(schema, name))
+		if !isChangeBlock(s, b) {
+			queries++
 		}
-	case escapesLocks(s):
-		a.read(s, false)
-	case joinsTables(s):
-		a.read(s, reported)
-	case !reported: // otherwise the matched rows stay locked, and a further one would change the response
-		a.read(s, true)
 	}
+	return queries == 1
 }
 
-// IgnoresErrors reports whether a DML statement has the modifier IGNORE.
-func IgnoresErrors(s sqltext.Tokens) bool {
-	return s.Is(s.SkipAny(1, "low_priority", "high_priority", "delayed", "quick"), "ignore")
+// searchesText reports whether a statement may have a full-text search, apart from its nested statements.
+func searchesText(s *syntax.Statement) bool {
+	if len(s.Branches) == 0 {
+		return findKeyword(s.Tokens, "match") >= 0
+	}
+	return slices.ContainsFunc(s.Branches, func(b syntax.Branch) bool { return findKeyword(b.Condition, "match") >= 0 })
 }
 
-func (a *Access) read(s sqltext.Tokens, locked bool) {
-	if locked {
-		a.NeedGaps = append(a.NeedGaps, objects(s)...)
-	} else {
-		a.Unlocked = append(a.Unlocked, objects(s)...)
-	}
-}
-
-// escapesLocks reports whether a statement can find rows that its earlier execution has not locked. Another
-// server's plan can reach a LIMIT with other rows, and a full-text search locks no gaps.
-func escapesLocks(s sqltext.Tokens) bool { return findKeyword(s, "limit", "match") >= 0 }
-
-// joinsTables reports whether an UPDATE or a DELETE may name several tables.
-func joinsTables(s sqltext.Tokens) bool {
-	if end := s.Find(1, "set", "where"); end >= 0 {
-		s = s[:end]
-	}
-	return findKeyword(s, ",", "join", "straight_join") >= 0
+// IgnoresErrors reports whether a DML statement may have the modifier IGNORE.
+func IgnoresErrors(t sqltext.Tokens) bool {
+	s := syntax.Parse(t)
+	return s.Ignore || s.Unknown
 }
 
 // IsUncertain reports whether a text can have another effect although the session and all replicated tables are
@@ -256,7 +252,7 @@ func findKeyword(s sqltext.Tokens, words ...string) int {
 	return -1
 }
 
-// identifiers returns the names that can be tables.
+// identifiers returns the words and names of a text, except for qualifiers.
 func identifiers(s sqltext.Tokens) (names []Name) {
 	for i, t := range s {
 		if t.IsName() && !s.Is(i+1, ".") {
@@ -264,18 +260,4 @@ func identifiers(s sqltext.Tokens) (names []Name) {
 		}
 	}
 	return names
-}
-
-// objects is like identifiers, but keeps the qualifier of each name.
-func objects(s sqltext.Tokens) (list []Object) {
-	for i, t := range s {
-		switch {
-		case !t.IsName() || s.Is(i+1, "."):
-		case s.Is(i-1, "."):
-			list = append(list, ObjectOf(s.At(i-2).Value(), t.Value()))
-		default:
-			list = append(list, ObjectOf("", t.Value()))
-		}
-	}
-	return list
 }

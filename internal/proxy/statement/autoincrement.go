@@ -1,6 +1,10 @@
 package statement
 
-import "github.com/phxsql/phxsql/internal/sql/sqltext"
+import (
+	"slices"
+
+	"github.com/phxsql/phxsql/internal/sql/sqltext"
+)
 
 // AutoIncrement describes a table's AUTO_INCREMENT column.
 type AutoIncrement struct {
@@ -49,4 +53,32 @@ func ConflictsInOneKey(definition sqltext.Tokens, insert *PlainInsert) bool {
 		keys--
 	}
 	return keys == 1
+}
+
+// SelectsOneRow reports whether at most one row can satisfy the conditions, given the output of
+// SHOW CREATE TABLE. They must fix all columns of a unique key that has no prefix and no expression.
+func SelectsOneRow(definition sqltext.Tokens, where []Condition) bool {
+	clauses := listAt(definition, definition.Find(0, "("))
+	isFixed := func(part sqltext.Tokens) bool {
+		name := part.At(0).Lower()
+		column := slices.IndexFunc(clauses, func(c sqltext.Tokens) bool { return c.At(0).Lower() == name })
+		return column >= 0 && part[0].IsName() && part.SkipAny(1, "desc") == len(part) && slices.ContainsFunc(where, func(c Condition) bool {
+			return c.Column == name && len(c.Values) == 1 && comparesAsKey(clauses[column].At(1), c.Values[0])
+		})
+	}
+	return slices.ContainsFunc(clauses, func(clause sqltext.Tokens) bool {
+		parts := listAt(clause, clause.Find(0, "("))
+		return clause.Is(0, "primary", "unique") && parts != nil && !slices.ContainsFunc(parts, func(p sqltext.Tokens) bool { return !isFixed(p) })
+	})
+}
+
+// comparesAsKey reports whether the server compares a column of the given type with a constant as
+// an index compares two values. It converts a string and a number to DOUBLE, so that '1' and '01'
+// both equal 1, and long integers lose their last digits.
+func comparesAsKey(dataType sqltext.Token, c Constant) bool {
+	const exactDigits = 15
+	if dataType.Is("tinyint", "smallint", "mediumint", "int", "bigint") {
+		return c.IsInteger() && (!c.IsString || len(c.Text) <= exactDigits)
+	}
+	return c.IsString && dataType.Is("char", "varchar", "binary", "varbinary")
 }

@@ -71,3 +71,10 @@ func mayCommitOrReturn(s sqltext.Tokens) bool {
 	}
 	return !beginsWrite(s, 0) && !s.Is(0, "signal") && !s.Match(0, "end", "if")
 }
+
+func beginsWrite(s sqltext.Tokens, i int) bool {
+	if s.Is(i-1, ".", "@", "for") {
+		return false
+	}
+	return s.Is(i, "update", "delete") || (s.Is(i, "insert", "replace") && !s.Is(i+1, "("))
+}

@@ -1,10 +1,5 @@
 package statement
 
-import (
-	"cmp"
-	"slices"
-)
-
 // Object identifies a table, a view or a routine by the hashes of its schema and its name. Like a
 // Name, it ignores case, so it holds for each value of lower_case_table_names.
 type Object struct{ Schema, Name Name }
@@ -21,19 +16,11 @@ func ObjectOf(schema, name string) Object {
 	return Object{NameOf(schema), NameOf(name)}
 }
 
-// appendInSchema appends objects, and gives the unqualified ones a default schema.
-func appendInSchema(list, objects []Object, defaultSchema string) []Object {
-	schema := ObjectOf(defaultSchema, "").Schema
-	for _, o := range objects {
-		if o.Schema = cmp.Or(o.Schema, schema); o.Schema == nonASCII { // lower_case_table_names can turn it into ASCII
-			o.Schema = AnySchema
-		}
-		list = append(list, o)
-	}
-	return list
-}
+// AnyTable stands for all tables. It takes the place of those that a text may name, if the text
+// cannot be read.
+var AnyTable = Object{}
 
-func sortedObjects(objects []Object) []Object {
-	slices.SortFunc(objects, func(a, b Object) int { return cmp.Or(cmp.Compare(a.Name, b.Name), cmp.Compare(a.Schema, b.Schema)) })
-	return slices.Clip(slices.Compact(objects))
+// Includes reports whether the object can stand for another one, whose schema is known.
+func (o Object) Includes(other Object) bool {
+	return o == AnyTable || (o.Name == other.Name && (o.Schema == AnySchema || o.Schema == other.Schema))
 }

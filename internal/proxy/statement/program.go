@@ -5,6 +5,7 @@ import (
 
 	"github.com/phxsql/phxsql/internal/sql/ddl"
 	"github.com/phxsql/phxsql/internal/sql/sqltext"
+	"github.com/phxsql/phxsql/internal/sql/syntax"
 )
 
 // Program is stored code that runs when a statement refers to its name: a routine, a view, or a
@@ -117,7 +118,7 @@ func (p *Program) follow(t sqltext.Tokens, d ddl.Statement) {
 	}
 	f.Stored = true
 	f.Routine = d.Kind == ddl.Procedure || d.Kind == ddl.Function
-	f.Access = accessOfProgram(body, d.Kind)
+	f.Access = accessOfProgram(syntax.Parse(t), body, d.Kind)
 	if d.Kind == ddl.Procedure {
 		f.Procedure = t.At(d.Next - 1).Lower()
 		for _, parameter := range listAt(t, d.Next) {

@@ -5,17 +5,16 @@ import (
 	"strings"
 
 	"github.com/phxsql/phxsql/internal/sql/sqltext"
+	"github.com/phxsql/phxsql/internal/sql/syntax"
 )
 
 // SnapshotReads says what a text may read from the snapshot of a REPEATABLE READ transaction.
 // Locking reads, and the subqueries of a client's write, see the latest rows instead.
 type SnapshotReads struct {
-	// Tables includes the tables whose rows it may read, and can have any identifier of the text.
-	Tables []Name
+	Tables []Rows
 	// Dictionary is set if it may read definitions, as INFORMATION_SCHEMA and SHOW do.
 	Dictionary bool
-	// Schemas includes the schemas of those tables and definitions, unless AnySchema is set. This
-	// package does not add the default schema.
+	// Schemas includes the schemas of those definitions, unless AnySchema is set.
 	Schemas   []Name
 	AnySchema bool
 }
@@ -23,18 +22,14 @@ type SnapshotReads struct {
 // Any reports whether the text may use the snapshot, and thus take it.
 func (r *SnapshotReads) Any() bool { return len(r.Tables) > 0 || r.Dictionary }
 
-// Add includes the reads of another text.
-func (r *SnapshotReads) Add(other *SnapshotReads) {
-	r.Tables = append(r.Tables, other.Tables...)
+// Add includes the reads of a text. Its default schema is empty if it is not known.
+func (r *SnapshotReads) Add(other *SnapshotReads, defaultSchema string) {
+	r.Tables = appendInSchema(r.Tables, other.Tables, defaultSchema)
 	r.Schemas = append(r.Schemas, other.Schemas...)
 	r.Dictionary = r.Dictionary || other.Dictionary
 	r.AnySchema = r.AnySchema || other.AnySchema
-}
-
-// InSchema adds a default schema of the text.
-func (r *SnapshotReads) InSchema(schema string) {
-	r.Schemas = append(r.Schemas, NameOf(schema))
-	if isDictionarySchema(schema) && len(r.Tables) > 0 {
+	r.Schemas = append(r.Schemas, NameOf(defaultSchema))
+	if isDictionarySchema(defaultSchema) && len(other.Tables) > 0 {
 		r.Dictionary, r.AnySchema = true, true
 	}
 }
@@ -44,50 +39,27 @@ func isDictionarySchema(schema string) bool {
 	return IsSystemSchema(schema) && !strings.EqualFold(schema, "performance_schema")
 }
 
-// qualifiers adds the schemas that a statement names.
-func (r *SnapshotReads) qualifiers(s sqltext.Tokens) {
-	for i, t := range s {
-		if !t.IsName() || !s.Is(i+1, ".") {
-			continue
+// dictionary adds the definitions that a statement reads through the tables and routines of a system schema.
+func (r *SnapshotReads) dictionary(s *syntax.Statement) {
+	tables := map[*syntax.QueryBlock]int{}
+	for _, t := range s.Tables {
+		if isDictionarySchema(t.Schema) {
+			tables[t.Block]++
 		}
-		r.Schemas = appendName(r.Schemas, NameOf(t.Value()))
-		if isDictionarySchema(t.Value()) {
-			r.Dictionary = true
-			r.AnySchema = r.AnySchema || !r.addSelectedSchemas(restOfQueryBlock(s[i:]))
-		}
+	}
+	for block, count := range tables {
+		r.Dictionary = true
+		r.AnySchema = r.AnySchema || block == nil || r.addSelectedSchemas(block.Where) < count
+	}
+	if slices.ContainsFunc(s.Calls, func(c syntax.Routine) bool { return isDictionarySchema(c.Schema) }) {
+		r.Dictionary, r.AnySchema = true, true
 	}
 }
 
-// restOfQueryBlock returns the tokens up to the end of the query block in which they begin.
-func restOfQueryBlock(s sqltext.Tokens) sqltext.Tokens {
-	for i := 0; i < len(s); i++ {
-		if s.Is(i, "(") {
-			i = s.SkipParentheses(i) - 1
-		} else if s.Is(i, ")", "union", "except", "intersect") {
-			return s[:i]
-		}
-	}
-	return s
-}
-
-// addSelectedSchemas reports whether the WHERE clause of a query block restricts each of its
-// dictionary tables to one schema, and adds those schemas.
-func (r *SnapshotReads) addSelectedSchemas(block sqltext.Tokens) bool {
-	where := block.Find(0, "where")
-	if where < 0 {
-		return false
-	}
-	condition := block[where+1:]
-	if end := condition.Find(0, "group", "having", "order", "limit"); end >= 0 {
-		condition = condition[:end]
-	}
-	unrestricted := 0
-	for i, t := range block[:where] {
-		if block.Is(i+1, ".") && t.IsName() && isDictionarySchema(t.Value()) {
-			unrestricted++
-		}
-	}
-	for _, term := range condition.Split("and") {
+// addSelectedSchemas adds the schemas to which a WHERE clause restricts dictionary tables, and
+// returns the number of such conditions.
+func (r *SnapshotReads) addSelectedSchemas(where sqltext.Tokens) (conditions int) {
+	for _, term := range conjuncts(where, maxConjunctDepth) {
 		if term.Is(1, ".") {
 			term = term.From(2)
 		}
@@ -95,19 +67,16 @@ func (r *SnapshotReads) addSelectedSchemas(block sqltext.Tokens) bool {
 		case !slices.Contains(schemaColumns, term.At(0).Lower()) || !term.Is(1, "="):
 		case len(term) == 3 && term[2].Kind == sqltext.String:
 			r.Schemas = appendName(r.Schemas, NameOf(term[2].Value()))
-			unrestricted--
+			conditions++
 		case len(term) == 5 && term.Is(2, "database", "schema"):
-			unrestricted--
+			conditions++
 		}
 	}
-	return unrestricted <= 0 && condition.Find(0, "or", "xor", "||", "|", "case", "between") < 0
+	return conditions
 }
 
 // schemaColumns name the schema of the object that a row of INFORMATION_SCHEMA describes.
 var schemaColumns = []string{"table_schema", "schema_name", "constraint_schema", "trigger_schema", "routine_schema", "specific_schema", "event_schema"}
-
-// plainRead adds a part of a statement that may read tables without locks.
-func (r *SnapshotReads) plainRead(s sqltext.Tokens) { r.Tables = append(r.Tables, identifiers(s)...) }
 
 // showsWithoutSnapshot are the subjects of the SHOW statements that never use the snapshot.
 var showsWithoutSnapshot = []string{
@@ -116,32 +85,26 @@ var showsWithoutSnapshot = []string{
 }
 
 // SnapshotReadsOf analyzes a client's statement, without the programs that it may use.
-func SnapshotReadsOf(s sqltext.Tokens) (r SnapshotReads) {
-	shows := s.Is(0, "show")
-	subject := s.SkipAny(1, "extended", "full", "global", "session", "local", "storage")
-	switch {
-	case s.Is(0, "handler"):
-		r.qualifiers(s)
-		r.plainRead(s)
-	case shows && namesTable(shownExpressions(s)):
-		r.plainRead(s)
-		r.Dictionary, r.AnySchema = true, true
-	case shows && s.Is(subject, showsWithoutSnapshot...):
-	case shows, s.Is(0, "describe", "desc", "explain") && DescribesTable(s):
-		r.qualifiers(s)
-		r.Schemas = append(r.Schemas, identifiers(s)...)
-		r.Dictionary = true
-		r.AnySchema = shows && s.Is(subject, "databases", "schemas", "procedure", "function")
-	case s.Is(0, "lock", "unlock"), s.Is(0, committingVerbs...) && !s.Match(0, "create", "temporary"):
-	default:
-		return AccessOf(s).Snapshot
+func SnapshotReadsOf(s *syntax.Statement, b Bindings) SnapshotReads {
+	t := s.Tokens
+	subject := t.SkipAny(1, "extended", "full", "global", "session", "local", "storage")
+	switch shows := t.Is(0, "show"); {
+	case s.Unknown:
+	case t.Is(0, "handler"), s.Kind == syntax.Show && len(s.Blocks) > 0: // only its opening names the table of a handler
+		return SnapshotReads{Tables: []Rows{{Object: AnyTable}}, Dictionary: shows, AnySchema: shows}
+	case shows && t.Is(subject, showsWithoutSnapshot...):
+		return SnapshotReads{}
+	case s.Kind == syntax.Show:
+		r := SnapshotReads{Dictionary: true, Schemas: identifiers(t), AnySchema: shows && t.Is(subject, "databases", "schemas", "procedure", "function")}
+		for _, table := range s.Tables {
+			r.Schemas = append(r.Schemas, NameOf(table.Schema))
+			r.AnySchema = r.AnySchema || isDictionarySchema(table.Schema)
+		}
+		return r
+	case s.Kind == syntax.Definition && !s.DDL.Temporary: // it commits first
+		return SnapshotReads{}
 	}
-	return r
-}
-
-// HasTable reports whether the text may read the rows of a table.
-func (r *SnapshotReads) HasTable(schema, table Name) bool {
-	return slices.Contains(r.Tables, table) && r.HasSchema(schema)
+	return AccessOf(s, b).Snapshot
 }
 
 // HasSchema reports whether the text may read objects of a schema.

@@ -1,10 +1,12 @@
 package statement
 
 import (
+	"slices"
 	"testing"
 
 	"github.com/phxsql/phxsql/internal/mysql/rewrite"
 	"github.com/phxsql/phxsql/internal/sql/sqltext"
+	"github.com/phxsql/phxsql/internal/sql/syntax"
 )
 
 // uncertain is the set of effects that the analysis assumes for every text that it cannot tokenize
@@ -49,6 +51,17 @@ func TestStatementKindAndEffectsAreDetected(t *testing.T) {
 		a.Analyze(e.text, sqltext.Mode{}, true)
 		if a.Kind() != e.kind || a.Effects&^ReadsData != e.effects || len(a.Statements[0].Assigned) != e.assigned {
 			t.Errorf("%q: %+v", e.text, a)
+		}
+	}
+}
+
+func TestUnreadableTextMayUseAnyTable(t *testing.T) {
+	defined, _ := Programs("CREATE FUNCTION f() RETURNS INT BEGIN FUTURE STATEMENT; RETURN 1; END", sqltext.Mode{})
+	for _, a := range []Access{defined[0].Inputs.Access, AccessOf(syntax.ParseText("SELECT 1 FROM a FUTURE CLAUSE b", sqltext.Mode{}), Bindings{})} {
+		var reads SnapshotReads
+		reads.Add(&a.Snapshot, "s")
+		if !a.Writes || !a.Uncertain || !slices.ContainsFunc(reads.Tables, func(r Rows) bool { return r.Includes(ObjectOf("other", "b")) }) {
+			t.Errorf("got %+v", a)
 		}
 	}
 }

@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"github.com/phxsql/phxsql/internal/sql/sqltext"
+	"github.com/phxsql/phxsql/internal/sql/syntax"
 )
 
 // TransactionUse says how a statement depends on the open transaction. It decides what the statement gets if that
@@ -58,7 +59,7 @@ func (s *Statement) TransactionUse(t sqltext.Tokens, programs Effects, autocommi
 	case Kill:
 		return useOfExpressions(t, programs)
 	case Show:
-		return min(useOfExpressions(shownExpressions(t), programs), MayWriteTables)
+		return useOfShow(t, programs)
 	case Other:
 		if s.Begins {
 			return BeginsTransaction
@@ -70,15 +71,13 @@ func (s *Statement) TransactionUse(t sqltext.Tokens, programs Effects, autocommi
 	return MayWriteTables
 }
 
-// shownExpressions returns the part of a statement of the kind Show that can read tables or call functions.
-func shownExpressions(t sqltext.Tokens) sqltext.Tokens {
-	switch where := t.Find(0, "where"); {
-	case t.Is(0, "show") && where > 0:
-		return t[where:]
-	case t.Is(0, "explain", "describe", "desc") && !DescribesTable(t):
-		return t
+// useOfShow classifies a statement of the kind Show. Only a WHERE clause or an explained statement
+// can read tables or call functions.
+func useOfShow(t sqltext.Tokens, programs Effects) TransactionUse {
+	if (t.Is(0, "show") && t.Find(0, "where") > 0) || (t.Is(0, "explain", "describe", "desc") && !DescribesTable(t)) {
+		return min(useOfExpressions(t, programs), MayWriteTables)
 	}
-	return nil
+	return UsesSession
 }
 
 // useOfCall never returns ReadsTables, because a procedure that changes no data can still commit.
@@ -91,9 +90,13 @@ func useOfCall(programs Effects) TransactionUse {
 
 // useOfExpressions classifies a statement by the tables and the stored functions that it uses.
 func useOfExpressions(t sqltext.Tokens, programs Effects) TransactionUse {
-	tables, calls := namesTable(t), t.Find(0, "(") >= 0
+	s := syntax.Parse(t)
+	access := AccessOf(s, Bindings{})
+	tables, calls := len(access.Named) > 0, t.Find(0, "(") >= 0
 	switch {
-	case AccessOf(t).Locks:
+	case s.Unknown:
+		return MayWriteTables
+	case access.Locks:
 		return WritesOrCommits
 	case (tables || calls) && programs&MayWrite != 0:
 		return MayWriteTables
@@ -124,16 +127,6 @@ func isDriversQuestion(t sqltext.Tokens) bool {
 		return !isVariable && !isFunction
 	}
 	return t.Is(0, "select") && !slices.ContainsFunc(t[1:].Split(","), isOther)
-}
-
-// namesTable reports whether a statement may name a table other than DUAL.
-func namesTable(t sqltext.Tokens) bool {
-	for i := range t {
-		if t.Is(i, "table") || (t.Is(i, "from") && !t.Is(i+1, "dual")) {
-			return true
-		}
-	}
-	return false
 }
 
 // OnlyDisablesAutocommit reports whether each assignment to autocommit in a SET statement is a literal that disables it.

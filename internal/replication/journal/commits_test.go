@@ -4,6 +4,7 @@ import (
 	"context"
 	"encoding/binary"
 	"errors"
+	"io"
 	"slices"
 	"testing"
 	"time"
@@ -69,6 +70,14 @@ func TestCommitListHasOnlyTransactionsOfCurrentMaster(t *testing.T) {
 	}
 	if !slices.Equal(got, []int64{3}) {
 		t.Errorf("connection 7 has committed %v after instance 2, want 3", got)
+	}
+	var positions []uint64
+	err = Between(j, 3, 8, func(position uint64, _ io.Reader) error {
+		positions = append(positions, position)
+		return nil
+	})
+	if err != nil || !slices.Equal(positions, []uint64{4, 5, 8}) {
+		t.Errorf("the valid transactions after instance 3 are at %v, %v", positions, err)
 	}
 	l.Trim(5)
 	if _, _, err := Commits(t.Context(), j, 2, 6); !errors.Is(err, ErrTrimmed) {

@@ -38,7 +38,7 @@ var safeguards = []struct {
 		Old: "return s.stages.holding.named || mayBeInTransaction(&s.conversation)", New: "return s.stages.holding.named"},
 		bySchedules, "switchover", "wrong"},
 	{mutants.Mutant{Name: "inputs", File: stateFolder + "replay_inputs.go",
-		Old: "return len(names) == 0 || changes.ObjectsUnchanged(names, after)", New: "return true"}, bySchedules, "kill-mysqld", "wrong"},
+		Old: "i := changes.FirstChanged(all.reads); i >= 0", New: "i := 0; false"}, bySchedules, "kill-mysqld", "wrong"},
 	{mutants.Mutant{Name: "defaults", File: stateFolder + "defaults.go", Old: "list = append(list, variable{name, d.values[name]})"},
 		bySchedules, "kill-mysqld", "wrong"},
 	{mutants.Mutant{Name: "snapshot", File: stateFolder + "replay_ids.go", Old: "mode.NoBackslashEscapes = false",
