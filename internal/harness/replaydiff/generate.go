@@ -141,6 +141,12 @@ func (g *generator) session(index int) (script []step) {
 		plan.Batches = false
 		script = withOptions(script)
 	}
+	if g.source.name == namesake && plan.kind == Orderly && !g.libraries && !g.batches && !g.reader && !g.writer && g.chance(60) {
+		plan.settings = append(plan.settings, "USE "+secondSchema)
+		for i := range script {
+			script[i].sql = inSecondSchema(script[i].sql)
+		}
+	}
 	g.sessions = append(g.sessions, plan)
 	return script
 }
@@ -167,7 +173,8 @@ func (g *generator) autocommitted() (steps []step) {
 }
 
 func (g *generator) transaction(level string, implicit bool) (steps []step) {
-	body := pick(g, g.mixedBody, g.mixedBody, g.mixedBody, g.mixedBody, g.mixedBody, g.createWithChildren, g.readThenSave)()
+	body := pick(g, g.mixedBody, g.mixedBody, g.mixedBody, g.mixedBody, g.mixedBody, g.createWithChildren, g.readThenSave,
+		g.saveChildren, g.lookups)()
 	if g.divided {
 		body = g.writeThenRead()
 	}

@@ -2,6 +2,7 @@ package replaydiff
 
 import (
 	"fmt"
+	"regexp"
 	"slices"
 	"strings"
 )
@@ -19,6 +20,12 @@ var initialRows = []int{3, 6, lastChosenID}
 // tableOptions avoid statistics that change in the background, and the cost of a file for each table.
 const tableOptions = " STATS_PERSISTENT = 0 TABLESPACE innodb_system"
 
+// A schedule can keep its source in a second schema, under the name of its target.
+const (
+	secondSchema = "$_second"
+	namesake     = secondSchema + ".$_a"
+)
+
 // table has the columns id, k (a secondary key), v (a value), tag (which identifies the inserting statement),
 // parent (an ID of the source table), ref (a LAST_INSERT_ID()) and at (a time).
 type table struct {
@@ -28,11 +35,14 @@ type table struct {
 	index           string
 }
 
+// bareName returns the name without a schema, as an optimizer hint needs it.
+func (t *table) bareName() string { return strings.TrimPrefix(t.name, secondSchema+".") }
+
 func (g *generator) chooseTables() {
 	g.target = g.newTable("$_a", idRange)
 	g.source = g.target
 	if g.chance(45) || (g.divided && g.chance(70)) {
-		g.source = g.newTable("$_b", 2*idRange)
+		g.source = g.newTable(pick(g, "$_b", "$_b", namesake), 2*idRange)
 	}
 }
 
@@ -51,10 +61,14 @@ func (g *generator) uses(name string) bool {
 
 func (g *generator) defineObjects() {
 	constraint := ""
+	if g.source.name == namesake {
+		g.define("CREATE DATABASE " + secondSchema)
+	}
 	if g.source != g.target {
 		g.defineTable(g.source, "")
 		if !g.source.composite && g.chance(35) {
-			constraint = ", FOREIGN KEY (parent) REFERENCES $_b (id)" + pick(g, "", " ON DELETE CASCADE ON UPDATE CASCADE", " ON DELETE SET NULL")
+			actions := pick(g, "", " ON DELETE CASCADE ON UPDATE CASCADE", " ON DELETE SET NULL")
+			constraint = ", FOREIGN KEY (parent) REFERENCES " + g.source.name + " (id)" + actions
 		}
 	}
 	g.defineTable(g.target, constraint)
@@ -106,11 +120,11 @@ func (g *generator) defineTable(t *table, constraint string) {
 func (g *generator) defineTriggers() {
 	if g.source != g.target && g.chance(45) {
 		body := pick(g,
-			"BEGIN DECLARE x INT; SELECT MAX(v) INTO x FROM $_b WHERE id = %d; SET NEW.v = NEW.v + COALESCE(x, 0); END",
-			"BEGIN DECLARE x INT; SELECT SUM(v) INTO x FROM $_b WHERE id <= %d; SET NEW.v = x; END",
-			"SET NEW.v = (SELECT MAX(v) FROM $_b WHERE id = %d)",
-			"UPDATE $_b SET v = v + 1 WHERE id = %d")
-		g.define("CREATE TRIGGER $_derive BEFORE %s ON $_a FOR EACH ROW "+body, pick(g, "INSERT", "INSERT", "UPDATE"), g.source.base+g.hot)
+			"BEGIN DECLARE x INT; SELECT MAX(v) INTO x FROM %s WHERE id = %d; SET NEW.v = NEW.v + COALESCE(x, 0); END",
+			"BEGIN DECLARE x INT; SELECT SUM(v) INTO x FROM %s WHERE id <= %d; SET NEW.v = x; END",
+			"SET NEW.v = (SELECT MAX(v) FROM %s WHERE id = %d)",
+			"UPDATE %s SET v = v + 1 WHERE id = %d")
+		g.define("CREATE TRIGGER $_derive BEFORE %s ON $_a FOR EACH ROW "+body, pick(g, "INSERT", "INSERT", "UPDATE"), g.source.name, g.source.base+g.hot)
 	}
 	if g.cache { // the client does not know this variable
 		g.define("CREATE PROCEDURE $_remember(n INT) IF @cached IS NULL THEN SET @cached = n; END IF")
@@ -152,4 +166,28 @@ func (g *generator) routineBody(written, read *table) string {
 		return "UPDATE " + written.name + " SET v = v + 7 WHERE id = n"
 	}
 	return "DECLARE x INT; SELECT SUM(v) INTO x FROM " + read.name + "; UPDATE " + written.name + " SET v = x WHERE id = n"
+}
+
+// qualified returns the name of an object with its schema.
+func qualified(name string) string {
+	if name == namesake {
+		return name
+	}
+	return "$." + name
+}
+
+// objectName matches the name of an object, and the optimizer hint that may precede it.
+var objectName = regexp.MustCompile(`(INDEX\()?\$_[\w.$]+`)
+
+// inSecondSchema rewrites a text for a session whose default schema is the second one.
+func inSecondSchema(text string) string {
+	return objectName.ReplaceAllStringFunc(text, func(name string) string {
+		switch {
+		case strings.HasPrefix(name, "INDEX("):
+			return name
+		case name == namesake:
+			return "$_a"
+		}
+		return qualified(name)
+	})
 }

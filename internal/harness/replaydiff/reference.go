@@ -59,8 +59,8 @@ func (ref *Reference) imitate(parent context.Context, observed *Result, v varian
 	defer func() {
 		cancel()
 		m.Close()
-		if _, dropErr := ref.Server.ExecContext(parent, "DROP DATABASE IF EXISTS "+m.name); dropErr != nil {
-			err = fmt.Errorf("drop %s: %w", m.name, dropErr)
+		if dropErr := Drop(parent, ref.Server, m.name); dropErr != nil {
+			err = dropErr
 		}
 	}()
 	if v.slowCommit {

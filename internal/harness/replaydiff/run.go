@@ -43,7 +43,7 @@ type arrival struct {
 }
 
 // NewRun returns a run with a name that no other run on the server has. The caller calls Create, Login, RunToFault,
-// Finish and Close, in that order, and drops the schema of that name.
+// Finish and Close, in that order, and then Drop.
 func NewRun(s *Schedule, name string) *Run {
 	r := &Run{Result: Result{schedule: s}, name: name, sent: make([]bool, len(s.steps)), arrivals: make(chan arrival, len(s.sessions))}
 	r.execute = r.send
@@ -57,6 +57,16 @@ func NewRun(s *Schedule, name string) *Run {
 // Create creates the schema and its objects.
 func (r *Run) Create(ctx context.Context, db *sql.DB) error {
 	return createSchema(ctx, db, r.name, r.schedule.setup)
+}
+
+// Drop drops the schemas of the run or the cancellation with the given name.
+func Drop(ctx context.Context, db *sql.DB, name string) error {
+	for _, schema := range []string{name, named(secondSchema, name)} {
+		if _, err := db.ExecContext(ctx, "DROP DATABASE IF EXISTS "+schema); err != nil {
+			return fmt.Errorf("drop %s: %w", schema, err)
+		}
+	}
+	return nil
 }
 
 func createSchema(ctx context.Context, db *sql.DB, name string, setup []string) error {
@@ -257,7 +267,7 @@ func (r *Run) dump(ctx context.Context) (rows [][]string, err error) {
 	}
 	defer func() { _ = tx.Rollback() }()
 	for _, table := range r.schedule.tables {
-		content := rowsResponse(tx.QueryContext(ctx, named("SELECT * FROM $."+table, r.name)))
+		content := rowsResponse(tx.QueryContext(ctx, named("SELECT * FROM "+qualified(table), r.name)))
 		if content.code != 0 {
 			return nil, fmt.Errorf("read %s: %s", table, content)
 		}

@@ -105,7 +105,7 @@ func withPlan(s step, verb string, t *table) step {
 	if t.index != "" && strings.HasPrefix(s.sql[strings.LastIndex(s.sql, "WHERE "):], "WHERE k ") {
 		index = "k"
 	}
-	s.sql = strings.Replace(s.sql, verb, fmt.Sprintf("%s /*+ INDEX(%s %s) */", verb, t.name, index), 1)
+	s.sql = strings.Replace(s.sql, verb, fmt.Sprintf("%s /*+ INDEX(%s %s) */", verb, t.bareName(), index), 1)
 	return s
 }
 
@@ -121,7 +121,7 @@ func (g *generator) value(t *table) fragment {
 	case t != g.source && g.writer && g.chance(20):
 		return join("$_write(", g.id(g.source), ")")
 	case t != g.source && g.chance(12):
-		return join("(SELECT SUM(v) FROM $_b WHERE ", g.predicate(g.source), ")")
+		return join("(SELECT SUM(v) FROM ", g.source, " WHERE ", g.predicate(g.source), ")")
 	case g.chance(8): // these depend on the session's defaults
 		return join(pick(g, "LENGTH(1 / 3)", "(1 || 2)", "WEEK('2021-01-01')", "HOUR(FROM_UNIXTIME(86400))"))
 	}
@@ -159,11 +159,11 @@ func (g *generator) assignment(t *table) fragment {
 }
 
 func (g *generator) updateByID(t *table) step {
-	return newStep(write, "UPDATE ", t, " SET ", g.assignment(t), " WHERE id = ", g.id(t))
+	return newStep(write, "UPDATE ", t, " SET ", g.assignment(t), " WHERE id = ", g.id(t), pick(g, "", "", " LIMIT 1"))
 }
 
 func (g *generator) limit() string {
-	return pick(g, "", "", " ORDER BY id LIMIT 1", " ORDER BY v, tag LIMIT 1")
+	return pick(g, "", "", " LIMIT 1", " ORDER BY id LIMIT 1", " ORDER BY v, tag LIMIT 1")
 }
 
 func (g *generator) update(t *table) step {
@@ -183,6 +183,7 @@ type insertion struct {
 	verb        string
 	rows        int
 	explicit    bool // the statement gives the IDs
+	mixed       bool // it gives the IDs of about half of its rows
 	keyConflict int  // the percentage of rows whose key k is likely to exist
 	parent      int
 }
@@ -190,7 +191,7 @@ type insertion struct {
 func (g *generator) insertRows(t *table, in insertion) step {
 	explicit := in.explicit || !t.auto
 	columns := []string{"k", "v", "tag", "parent"}
-	if explicit || g.chance(20) {
+	if explicit || in.mixed || g.chance(20) {
 		columns = append(columns, "id")
 	}
 	if g.times && g.chance(60) {
@@ -206,6 +207,8 @@ func (g *generator) insertRows(t *table, in insertion) step {
 		f = join(f, "(", key, ", ", g.value(t), ", ", tag, ", ", in.parent)
 		if explicit {
 			f = join(f, ", ", t.base+g.anyKey())
+		} else if in.mixed && g.chance(50) {
+			f = join(f, ", ", g.id(t))
 		} else if slices.Contains(columns, "id") {
 			f = join(f, pick(g, ", NULL", ", DEFAULT"))
 		}
@@ -226,12 +229,35 @@ func (g *generator) insert(t *table) step {
 
 func (g *generator) insertOrChange(t *table) step {
 	verb := pick(g, "INSERT", "INSERT", "INSERT IGNORE", "REPLACE")
-	s := g.insertRows(t, insertion{verb: verb, rows: pick(g, 1, 1, 2, 3), explicit: g.chance(25), keyConflict: 50, parent: g.id(g.source)})
+	in := insertion{verb: verb, rows: pick(g, 1, 1, 2, 3), explicit: g.chance(25), mixed: g.chance(25), keyConflict: 50, parent: g.id(g.source)}
+	s := g.insertRows(t, in)
 	if verb == "INSERT" {
-		s.sql += " ON DUPLICATE KEY UPDATE " + pick(g, "v = v + 1", "v = VALUES(v)", "v = v")
+		s.sql += " ON DUPLICATE KEY UPDATE " + pick(g, "v = v + 1", "v = VALUES(v)", "v = v", "id = id")
 		s.upsert = true
 	}
 	return s
+}
+
+// saveChildren returns what GORM and Rails send to store some existing rows and some new ones.
+func (g *generator) saveChildren() []step {
+	verb, clause := pick(g, "INSERT", "INSERT", "INSERT", "INSERT IGNORE"), pick(g, "v = VALUES(v)", "v = v + 1", "id = id", "")
+	save := g.insertRows(g.target, insertion{verb: verb, rows: 2 + g.IntN(3), mixed: g.chance(50), keyConflict: 40, parent: g.id(g.source)})
+	if clause != "" {
+		save.sql += " ON DUPLICATE KEY UPDATE " + clause
+		save.upsert = true
+	}
+	reload := pick(g, newStep(plainRead, "SELECT * FROM $_a WHERE id = ", reportedID), g.useLastInsertID(g.source), g.insert(g.target))
+	return []step{save, reload}[:1+g.IntN(2)]
+}
+
+// lookups returns reads of single rows, which must all see one snapshot.
+func (g *generator) lookups() (steps []step) {
+	for range 2 + g.IntN(3) {
+		t := g.table()
+		steps = append(steps, pick(g, newStep(plainRead, "SELECT * FROM ", t, " WHERE id = ", g.id(t)),
+			newStep(plainRead, "SELECT id, v FROM ", t, " WHERE k IN (", g.key(), ", ", g.key(), ")"), g.updateByID(t)))
+	}
+	return steps
 }
 
 // derivedWrite returns a write whose input is other rows.

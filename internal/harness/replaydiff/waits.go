@@ -16,7 +16,7 @@ import (
 const (
 	rowLockWaits = `SELECT requesting_engine_transaction_id, blocking_engine_transaction_id
 		FROM performance_schema.data_lock_waits STRAIGHT_JOIN performance_schema.threads ON thread_id = requesting_thread_id
-		WHERE processlist_db = '$'`
+		WHERE processlist_db IN ('$', '` + secondSchema + `')`
 	namedLockWaits = ` UNION ALL SELECT CONCAT('-', processlist_id), 0
 		FROM performance_schema.metadata_locks STRAIGHT_JOIN performance_schema.threads ON thread_id = owner_thread_id
 		WHERE object_type = 'USER LEVEL LOCK' AND object_name = '$' AND lock_status = 'PENDING' AND IS_USED_LOCK('$') <> processlist_id`

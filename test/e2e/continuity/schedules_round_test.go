@@ -192,8 +192,7 @@ func (r *round) drop() {
 		if c.verdict.Class == replaydiff.Unfinished { // its tables can still be locked
 			return nil
 		}
-		_, err := db.ExecContext(r.ctx, "DROP DATABASE "+c.schema)
-		return err
+		return replaydiff.Drop(r.ctx, db, c.schema)
 	}
 	each(r.t, r.cases, func(c *scheduleCase) error { return drop(c.testCase) })
 	each(r.t, r.cancellations, func(c *cancellationCase) error { return drop(c.testCase) })
