@@ -25,6 +25,7 @@ func (n *claimingNodes) continues(conn *sql.Conn) bool {
 func TestWriteIsReplayedOnlyWithTheSameInputs(t *testing.T) {
 	s := realMysqld(t)
 	if _, err := s.DB.Exec(`CREATE DATABASE tenant; CREATE TABLE tenant.k LIKE t.k; CREATE TABLE tenant.r (n INT); GRANT ALL ON tenant.* TO sha2@localhost;
+		CREATE TABLE tenant.child (id INT PRIMARY KEY, k BIGINT, FOREIGN KEY (k) REFERENCES t.k (id));
 		CREATE FUNCTION tenant.own() RETURNS INT READS SQL DATA RETURN (SELECT MIN(id) FROM k)`); err != nil {
 		t.Fatal(err)
 	}
@@ -58,7 +59,10 @@ func TestWriteIsReplayedOnlyWithTheSameInputs(t *testing.T) {
 		{repeatable, "UPDATE r SET n = tenant.own()", "k", true},
 		{repeatable, "UPDATE tenant.r SET n = t.lowest()", "k", false},
 		{committed, "INSERT IGNORE INTO r (id) VALUES (2), (3)", "r", true},
-		{committed, "INSERT IGNORE INTO r (id) VALUES (2), (2)", "k", false},
+		{committed, "INSERT IGNORE INTO r (id) VALUES (2), (2)", "r k", true},
+		{committed, "INSERT IGNORE INTO tenant.child VALUES (1, NULL), (2, -1)", "r", true},
+		{committed, "INSERT IGNORE INTO tenant.child VALUES (1, NULL), (2, -1)", "k", false},
+		{committed, "INSERT IGNORE INTO audited (id) VALUES (2), (2)", "", false},
 		{committed, "UPDATE IGNORE r SET n = 1", "k", false},
 		{committed, "CALL raise(1)", "r", false},
 		{committed, "UPDATE r SET n = (SELECT MIN(id) FROM k)", "k", false},
@@ -87,6 +91,28 @@ func TestWriteIsReplayedOnlyWithTheSameInputs(t *testing.T) {
 		if got := n.continues(conn); got != c.continues {
 			t.Errorf("%+v: got %t", c, got)
 		}
+	}
+}
+
+// In each of these cases, the given ID would make an upsert update another row, with the same response.
+func TestUpsertGetsNoIDThatAnotherRowHas(t *testing.T) {
+	n := startClaimingNodes(t)
+	const update = " ON DUPLICATE KEY UPDATE n = IFNULL(n, 0) + 1"
+	reset := []string{"TRUNCATE r", "INSERT INTO r (id, u) VALUES (1, 1), (9, 9)", "SET TRANSACTION ISOLATION LEVEL READ COMMITTED", "BEGIN"}
+
+	// The second row has left the value 11 unused, and a rival takes it.
+	conn, _ := n.connect(1, append(reset, "INSERT INTO r (u) VALUES (2), (1)"+update)...)
+	n.logChange("r")
+	n.failOver("INSERT INTO t.r (id, u) VALUES (11, 11)")
+	if n.continues(conn) {
+		t.Error("the upsert has updated the rival's row")
+	}
+
+	// The reported ID is not a generated one, but that of the last row, and already is LAST_INSERT_ID().
+	conn, _ = n.connect(1, append(reset, "INSERT INTO r (u) VALUES (2)", "INSERT INTO r (id, u) VALUES (5, 5), (NULL, 1), (NULL, 2)"+update)...)
+	n.failOver()
+	if n.continues(conn) {
+		t.Error("the upsert has updated one row twice")
 	}
 }
 

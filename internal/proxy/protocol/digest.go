@@ -4,6 +4,8 @@ import (
 	"bytes"
 	"encoding/binary"
 	"hash/maphash"
+	"math"
+	"strconv"
 
 	"github.com/phxsql/phxsql/internal/mysql/wire"
 )
@@ -21,8 +23,9 @@ type Digest struct {
 	Size     int    // the number of bytes so far
 	InsertID uint64 // of the last result
 	Affected uint64 // of all results; the sum omits it
-	// Duplicates is set unless the info text of an INSERT with several rows, if there is one, counts no duplicates.
-	Duplicates bool
+	// Duplicates is the second number in the info text of the last result, which an INSERT with
+	// several rows has in each language. It is 0 without such a text.
+	Duplicates uint32
 	Code       uint16 // the error that has ended the response, or 0
 	// LastRow is the beginning of the payload of the last row, if the response has any rows.
 	LastRow []byte
@@ -50,7 +53,7 @@ func (d *Digest) Reset() {
 	d.Size = 0
 	d.InsertID = 0
 	d.Affected = 0
-	d.Duplicates = false
+	d.Duplicates = 0
 	d.Code = 0
 	d.LastRow = d.LastRow[:0]
 	d.left = 0
@@ -135,7 +138,23 @@ func (d *Digest) addResult(r *Result) {
 	r.Status, r.Changes = 0, nil
 	_, _ = d.hash.Write(r.Append(buffer[:0]))
 	d.InsertID = r.InsertID
-	d.Duplicates = len(r.Info) > 0 && !bytes.Contains(r.Info, []byte("Duplicates: 0 "))
+	d.Duplicates = secondNumber(r.Info)
+}
+
+// secondNumber returns the greatest value if a text that is not empty has fewer than two numbers.
+func secondNumber(text []byte) uint32 {
+	if len(text) == 0 {
+		return 0
+	}
+	first := true
+	for digits := range bytes.FieldsFuncSeq(text, func(r rune) bool { return r < '0' || r > '9' }) {
+		if !first {
+			n, _ := strconv.ParseUint(string(digits), 10, 32) // an overflow gives the greatest value
+			return uint32(n)
+		}
+		first = false
+	}
+	return math.MaxUint32
 }
 
 // Sum returns the hash of the response.

@@ -197,13 +197,25 @@ func (r *Replay) repeatAll(conn Replayer, claim Claim) (err error) {
 		}
 	}
 	times := r.startTimes(claim.Offset)
+	var unproved *plannedStep
 	for i, turn := range claim.Join(statements) {
+		p := &r.steps[i]
+		// The proof would overwrite these values. A step that reads them cannot set LAST_INSERT_ID().
+		if err == nil && p.reads&(statement.ReadsRowCount|statement.ReadsDiagnostics) == 0 {
+			unproved, err = nil, r.proveID(conn, unproved)
+		}
 		if err == nil {
-			err = r.blame(&r.steps[i], r.repeat(conn, &r.steps[i], times[i], turn))
+			err = r.blame(p, r.repeat(conn, p, times[i], turn))
+		}
+		if p.provesID {
+			unproved = p
 		}
 		turn.Done()
 	}
-	return err
+	if err != nil {
+		return err
+	}
+	return r.proveID(conn, unproved)
 }
 
 func (r *Replay) repeat(conn Replayer, p *plannedStep, at time.Time, turn *order.Turn) error {
@@ -214,6 +226,9 @@ func (r *Replay) repeat(conn Replayer, p *plannedStep, at time.Time, turn *order
 		if p.forced {
 			text += fmt.Sprint(", insert_id = ", p.insertID)
 		}
+		if p.provesID {
+			text += ", last_insert_id = 0"
+		}
 		if err := server.exec(text); err != nil {
 			return err
 		}
@@ -222,7 +237,7 @@ func (r *Replay) repeat(conn Replayer, p *plannedStep, at time.Time, turn *order
 	if err := r.send(conn, p); err != nil {
 		return err
 	}
-	if p.forced && !p.upserts {
+	if p.forced && (!p.upserts || p.provesID) {
 		s.last.overwritten(statement.ReadsInsertID)
 	}
 	if err := p.compare(&r.transcript.digest); err != nil {

@@ -1,6 +1,7 @@
 package state
 
 import (
+	"cmp"
 	"errors"
 	"sync"
 
@@ -8,6 +9,7 @@ import (
 	"github.com/phxsql/phxsql/internal/proxy/protocol"
 	"github.com/phxsql/phxsql/internal/proxy/statement"
 	"github.com/phxsql/phxsql/internal/sql/sqltext"
+	"github.com/phxsql/phxsql/internal/sql/syntax"
 )
 
 // An INSERT gets its AUTO_INCREMENT value again through the variable insert_id. The statement must certainly generate
@@ -22,25 +24,32 @@ type foundRows struct {
 
 // planInsert examines a statement that may be an INSERT. An upsert counts as a plain one if its response proves that
 // it has inserted each row, because an equal response then proves the same of its replay.
-func (c *Command) planInsert(p *plannedStep, tokens sqltext.Tokens, indirect statement.Effects) {
-	if !tokens.Is(0, "insert") || p.failed {
+func (c *Command) planInsert(p *plannedStep, s *syntax.Statement, indirect statement.Effects) {
+	if s.Kind != syntax.Insert || p.failed {
 		return
 	}
-	plain := statement.WithoutConflictHandling(tokens)
-	insert := statement.ParsePlainInsert(statement.WithParameterTypes(plain, c.Parameters()))
-	insertedAll := insert != nil && (len(plain) == len(tokens) || (p.affected > 0 && p.affected == uint64(insert.Rows()) && !p.duplicates))
-	if !insertedAll && statement.IsUpsert(tokens) {
+	insert := statement.AsPlainInsert(statement.WithParameterTypes(s.Tokens, c.Parameters()))
+	upserts, triggers := s.OnDuplicate != nil, indirect&statement.TriggersOnInsert != 0
+	plain := !upserts && !s.Ignore
+	insertedAll := insert != nil && (plain || (p.affected > 0 && p.affected == uint64(insert.Rows()) && p.duplicates == 0))
+	if !insertedAll && upserts {
 		p.upsert = new(foundRows)
-		if indirect&statement.TriggersOnInsert == 0 { // a trigger can choose the ID
+		if !triggers { // a trigger can choose the ID
 			p.upsert.insert = insert
 		}
 	}
-	p.access.Ignores = p.access.Ignores || (!insertedAll && p.affected > 0 && statement.IgnoresErrors(tokens))
-	takesID := indirect&(statement.TriggersOnInsert|statement.MayWrite) != 0 || p.reads&statement.SetsInsertID != 0
-	// With CLIENT_FOUND_ROWS, only the ID tells a single new row from an unchanged one.
-	if insertedAll && !takesID && (len(plain) == len(tokens) || p.insertID != 0) {
-		p.insert, p.upserts = insert, statement.IsUpsert(tokens)
+	if s.Ignore && !insertedAll && p.affected > 0 {
+		p.skips = !upserts && !triggers && !p.writesIndirectly
+		p.access.Ignores = p.access.Ignores || !p.skips
 	}
+	if insert == nil || triggers || indirect&statement.MayWrite != 0 || p.reads&statement.SetsInsertID != 0 {
+		return // something else can take the ID
+	}
+	// With CLIENT_FOUND_ROWS, only the ID tells a single new row from an unchanged one.
+	if insertedAll && (plain || p.insertID != 0) {
+		p.insert, p.upserts = insert, upserts
+	}
+	p.mixed = c.mixedInsertOf(p, s, insert)
 }
 
 // TableCache remembers the definitions of tables while no DDL can run. The zero value is ready for
@@ -73,6 +82,7 @@ func (r *Replay) examineTargets(server server, shared *TableCache) error {
 	}
 	temporary := temporaryDefinitions{}
 	generated := false
+	renumbered := renumberedTables{}
 	for i := range r.steps {
 		p := &r.steps[i]
 		temporary.follow(p)
@@ -82,27 +92,49 @@ func (r *Replay) examineTargets(server server, shared *TableCache) error {
 		if err := checkDefaults(p, read, temporary); err != nil {
 			return r.blame(p, err)
 		}
-		definition := temporary[p.changed]
-		if definition == nil && len(p.access.Limited) > 0 && p.access.Limited[0].Where != nil && !p.failed {
-			var err error
-			if definition, err = read(p.changed); err != nil {
-				return r.blame(p, err)
-			}
-		}
-		if err := r.checkLimit(p, definition); err != nil {
+		if err := r.checkLimit(p, read, temporary); err != nil {
 			return r.blame(p, err)
 		}
 		if p.upsert != nil && p.upsert.tableChanged && !statement.ConflictsInOneKey(definitions[p.access.Targets[0]], p.upsert.insert) {
 			return r.blame(p, ReplayChanged)
 		}
-		if p.insert != nil && p.insertID != 0 && temporary[p.access.Targets[0]] == nil { // a new table generates the same IDs
-			// Another replayed statement can have generated the same value. Only a unique key detects that.
-			column := statement.AutoIncrementOf(definitions[p.access.Targets[0]])
-			p.forced = column.Unique && p.insert.Generates(column)
-			generated = generated || p.insert.Generates(column)
+		if p.skips && !r.isolation.locksGaps() && temporary[p.changed] == nil && !r.checkParents(p, definitions[p.changed]) {
+			return r.blame(p, ReplayChanged)
+		}
+		if !p.failed && len(p.access.Targets) > 0 {
+			column := statement.AutoIncrementOf(definitions[p.changed])
+			if p.insertID != 0 && temporary[p.changed] == nil { // a new table generates the same IDs
+				generated = r.planIDs(p, column, renumbered) || generated
+			}
+			renumbered.add(p, column)
 		}
 	}
 	return nil
+}
+
+// planIDs decides whether a step whose response has an ID gets that ID. It reports whether the step
+// certainly sets LAST_INSERT_ID().
+func (r *Replay) planIDs(p *plannedStep, column statement.AutoIncrement, renumbered renumberedTables) bool {
+	// Another replayed statement can have generated the same value. Only a unique key detects that.
+	if p.insert != nil && p.insert.Generates(column) {
+		p.forced = column.Unique
+		return true
+	}
+	if p.mixed != nil && column.Unique {
+		r.planMixedIDs(p, column, renumbered)
+	}
+	return p.forced
+}
+
+// checkParents prepares the check of an INSERT IGNORE that has skipped some rows, and holds no gap
+// locks. A duplicate stays locked, but a missing parent row can have appeared. The result is false
+// if the parent tables are not known.
+func (r *Replay) checkParents(p *plannedStep, definition sqltext.Tokens) bool {
+	s := syntax.Parse(definition)
+	for parent := range s.AllTables(syntax.Refers) {
+		r.unverified.add(p, p.position, statement.Rows{Object: statement.ObjectOf(cmp.Or(parent.Schema, p.changed.Schema), parent.Name.Name)})
+	}
+	return !s.Unknown
 }
 
 // checkDefaults refuses a step whose rows can get a value such as SYSDATE(), or defaults that are not known.

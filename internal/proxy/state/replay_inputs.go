@@ -129,9 +129,14 @@ func (r *Replay) inputPosition(p *plannedStep) (position uint64, logged bool) {
 
 // checkLimit treats the rows of a write with LIMIT as unlocked inputs. That is not necessary if the
 // write selects its row by a unique key, because its LIMIT then has no choice.
-func (r *Replay) checkLimit(p *plannedStep, definition sqltext.Tokens) error {
-	if !p.stores || p.failed || len(p.access.Limited) == 0 || statement.SelectsOneRow(definition, p.access.Limited[0].Where) {
+func (r *Replay) checkLimit(p *plannedStep, read func(statement.Table) (sqltext.Tokens, error), temporary temporaryDefinitions) error {
+	if len(p.access.Limited) == 0 || p.failed || temporary[p.changed] != nil {
 		return nil
+	}
+	if where := p.access.Limited[0].Where; where != nil {
+		if definition, err := read(p.changed); err != nil || statement.SelectsOneRow(definition, where) {
+			return err
+		}
 	}
 	position, logged := r.inputPosition(p)
 	if !logged {

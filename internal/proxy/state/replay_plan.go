@@ -32,13 +32,17 @@ type plannedStep struct {
 	temporary     []statement.Table // the temporary tables that it creates or drops
 	definition    sqltext.Tokens    // the text of CREATE TEMPORARY TABLE
 
-	insert    *statement.PlainInsert // set if it has inserted all of its rows, and can be given an ID
-	upsert    *foundRows
-	stores    bool // it has an effect that its response does not show
-	timed     bool // it may read the clock
-	forced    bool // it gets its ID
-	upserts   bool // it may have updated a row without effect instead; see statement.IDEffectOf
-	rollsBack bool // to a savepoint
+	insert           *statement.PlainInsert // set if it has inserted all of its rows, and can be given an ID
+	mixed            *mixedInsert
+	upsert           *foundRows
+	skips            bool // it is an INSERT IGNORE that has skipped only some of its rows
+	stores           bool // it has an effect that its response does not show
+	timed            bool // it may read the clock
+	forced           bool // it gets its ID
+	provesID         bool // it must be checked for that afterward; see proveID
+	writesIndirectly bool // a stored program that it may use writes
+	upserts          bool // it may have updated a row without effect instead; see statement.IDEffectOf
+	rollsBack        bool // to a savepoint
 	// independent marks a read that nothing ties to the transaction. It runs again only for its metadata locks.
 	independent bool
 	// showsFoundRows marks a query whose response determines the value that it leaves in FOUND_ROWS().
@@ -148,7 +152,7 @@ func (c *Command) planQuery(p *plannedStep, outline *syntax.Statement, programs 
 	p.showsFoundRows = !p.failed && showsFoundRows(tokens, p.row.to > p.row.from)
 	p.timed = p.reads&(statement.ReadsRowCount|statement.ReadsDiagnostics) == 0 &&
 		(p.stores || p.access.Calls || indirect != 0 || statement.ReadsClock(c.Analysis.Names))
-	c.planInsert(p, tokens, indirect)
+	c.planInsert(p, outline, indirect)
 	if p.access.Sequence && p.access.Clock { // a replay stops the clock for the whole command
 		return false
 	}
@@ -232,6 +236,7 @@ func (c *Command) planAccess(p *plannedStep, outline *syntax.Statement, programs
 			p.procedures = append(p.procedures, statement.Rows{Object: statement.ObjectOf(in.Schema, in.Procedure)})
 		}
 		p.access.Add(&in.Access, in.Schema)
+		p.writesIndirectly = p.writesIndirectly || (in.Stored && in.Access.Writes)
 		for _, target := range in.Access.Targets {
 			target.Schema = cmp.Or(target.Schema, in.Schema, c.Schema)
 			p.access.Targets = append(p.access.Targets, target)

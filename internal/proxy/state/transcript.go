@@ -58,21 +58,22 @@ type span struct{ from, to int }
 
 // step is a recorded command.
 type step struct {
-	payload, types     span
-	row                span // the beginning of the response's last row
-	prepared           *prepared
-	longData           [][]byte
-	earlier            []earlierVariable
-	after              *sessionPoint // only for classSession
-	began              time.Time
-	took               time.Duration
-	sum, insertID      uint64
-	position           uint64 // see LogPositions.Chosen
-	affected           uint64
-	failed, duplicates bool
-	guarded            bool // the session held a named lock
-	justPrepared       bool // no statement has run between its preparation and this execution
-	lockFollows        bool // a command of classLock has come before the next step
+	payload, types span
+	row            span // the beginning of the response's last row
+	prepared       *prepared
+	longData       [][]byte
+	earlier        []earlierVariable
+	after          *sessionPoint // only for classSession
+	began          time.Time
+	took           time.Duration
+	sum, insertID  uint64
+	position       uint64 // see LogPositions.Chosen
+	affected       uint64
+	duplicates     uint32 // see protocol.Digest
+	failed         bool
+	guarded        bool // the session held a named lock
+	justPrepared   bool // no statement has run between its preparation and this execution
+	lockFollows    bool // a command of classLock has come before the next step
 }
 
 // point is the state of a session between two statements, with the response to the first of them.

@@ -2,9 +2,11 @@ package statement
 
 import (
 	"slices"
+	"strconv"
 
 	"github.com/phxsql/phxsql/internal/sql/charset"
 	"github.com/phxsql/phxsql/internal/sql/sqltext"
+	"github.com/phxsql/phxsql/internal/sql/syntax"
 )
 
 // PlainInsert describes an INSERT that either inserts all of its rows or fails.
@@ -16,67 +18,47 @@ type PlainInsert struct {
 
 // ParsePlainInsert returns nil for any other statement, such as an upsert or INSERT IGNORE.
 func ParsePlainInsert(t sqltext.Tokens) *PlainInsert {
-	table := t.Skip(1, "into")
-	_, _, at := t.QualifiedName(table)
-	if !t.Is(0, "insert") || IsUpsert(t) || t.Is(1, "ignore", "delayed", "low_priority", "high_priority") || at >= len(t) || at <= table {
+	s := syntax.Parse(t)
+	if s.Kind != syntax.Insert || s.Ignore || s.OnDuplicate != nil {
 		return nil
 	}
-	p := &PlainInsert{Table: t[table:at]}
-	if t.Is(at, "set") {
-		return p.withAssignments(t.From(at + 1))
-	}
-	for _, column := range listAt(t, at) {
-		if len(column) != 1 || !p.addColumn(column[0]) {
-			return nil
-		}
-	}
-	if t.Is(at, "(") {
-		at = t.SkipParentheses(at)
-	}
-	if !t.Is(at, "values", "value") {
-		return p
-	}
-	for _, row := range t.From(at + 1).Split(",") {
-		if !row.Is(0, "(") || row.SkipParentheses(0) != len(row) {
-			return nil
-		}
-		p.rows = append(p.rows, listAt(row, 0))
-	}
-	return p
+	return plainInsertOf(s)
 }
 
 // WriteModifiers are the words that can separate the verb of a write from its table.
 var WriteModifiers = []string{"low_priority", "high_priority", "delayed", "quick", "ignore", "into", "from"}
 
 // AsPlainInsert parses an INSERT or REPLACE as if it had no modifiers and no conflict handling. It can return nil.
-func AsPlainInsert(t sqltext.Tokens) *PlainInsert {
-	verb := sqltext.Tokens{{Kind: sqltext.Word, Text: "INSERT"}}
-	t = slices.Concat(verb, t.From(t.SkipAny(1, WriteModifiers...)))
-	return ParsePlainInsert(WithoutConflictHandling(t))
-}
+func AsPlainInsert(t sqltext.Tokens) *PlainInsert { return plainInsertOf(syntax.Parse(t)) }
 
-// IsUpsert reports whether a statement has the clause ON DUPLICATE KEY UPDATE.
-func IsUpsert(t sqltext.Tokens) bool { return upsertClause(t) < len(t) }
-
-func upsertClause(t sqltext.Tokens) int {
-	for i := range t {
-		if t.Match(i, "on", "duplicate", "key") {
-			return i
+func plainInsertOf(s *syntax.Statement) *PlainInsert {
+	if s.Unknown || (s.Kind != syntax.Insert && s.Kind != syntax.Replace) {
+		return nil
+	}
+	p := &PlainInsert{Table: s.Tables[0].Tokens}
+	columns := elements(s.Columns)
+	for _, row := range s.Rows {
+		p.rows = append(p.rows, elements(row))
+	}
+	if s.Assignments != nil {
+		p.rows = make([][]sqltext.Tokens, 1)
+	}
+	for _, a := range s.Assignments {
+		columns, p.rows[0] = append(columns, a.Target), append(p.rows[0], a.Value)
+	}
+	for _, column := range columns {
+		if len(column) != 1 || !column[0].IsName() || !charset.IsASCII(column[0].Text) {
+			return nil
 		}
+		p.columns = append(p.columns, column[0].Lower())
 	}
-	return len(t)
+	return p
 }
 
-// WithoutConflictHandling returns an INSERT without IGNORE, its row alias and ON DUPLICATE KEY UPDATE.
-func WithoutConflictHandling(t sqltext.Tokens) sqltext.Tokens {
-	t = t[:upsertClause(t)]
-	if alias := t.Find(0, "as"); alias >= 0 && t.Find(0, "select") < 0 {
-		t = t[:alias]
-	}
-	if t.Is(1, "ignore") {
-		return slices.Concat(t[:1], t[2:])
-	}
-	return t
+// IsUpsert reports whether a statement may have the clause ON DUPLICATE KEY UPDATE.
+func IsUpsert(t sqltext.Tokens) bool {
+	s := syntax.Parse(t)
+	return s.OnDuplicate != nil || s.Unknown
 }
 
 // Rows returns the number of rows, or 0 if a query supplies them.
@@ -85,26 +67,16 @@ func (p *PlainInsert) Rows() int { return len(p.rows) }
 // listAt returns the elements of the parenthesized list that begins at the given index, if there is one.
 func listAt(t sqltext.Tokens, at int) []sqltext.Tokens {
 	if end := min(t.SkipParentheses(at), len(t)); t.Is(at, "(") && end > at+2 {
-		return t[at+1 : end-1].Split(",")
+		return elements(t[at+1 : end-1])
 	}
 	return nil
 }
 
-func (p *PlainInsert) addColumn(name sqltext.Token) bool {
-	p.columns = append(p.columns, name.Lower())
-	return name.IsName() && charset.IsASCII(name.Text)
-}
-
-func (p *PlainInsert) withAssignments(list sqltext.Tokens) *PlainInsert {
-	var row []sqltext.Tokens
-	for _, assignment := range list.Split(",") {
-		if !assignment.Is(1, "=") || !p.addColumn(assignment[0]) {
-			return nil
-		}
-		row = append(row, assignment[2:])
+func elements(list sqltext.Tokens) []sqltext.Tokens {
+	if len(list) == 0 {
+		return nil
 	}
-	p.rows = append(p.rows, row)
-	return p
+	return list.Split(",")
 }
 
 // Width returns the number of values in the first row, or 0.
@@ -149,4 +121,38 @@ func (p *PlainInsert) Generates(column AutoIncrement) bool {
 		}
 	}
 	return p.rows != nil
+}
+
+// GeneratedRows returns the number of rows that leave the value of the column to the server, and the
+// highest value that any other row gives. The last result is false unless both are certain.
+func (p *PlainInsert) GeneratedRows(column AutoIncrement) (rows int, highest uint64, ok bool) {
+	if p.Generates(column) {
+		return p.Rows(), 0, p.rows != nil
+	}
+	values := p.Values(column)
+	for _, value := range values {
+		n, err := strconv.ParseUint(value.At(0).Text, 10, 64)
+		switch {
+		case len(value) == 1 && value.Is(0, "null", "default"):
+			rows++
+		case len(value) != 1 || err != nil || n == 0: // the meaning of 0 depends on sql_mode
+			return 0, 0, false
+		default:
+			highest = max(highest, n)
+		}
+	}
+	return rows, highest, values != nil && charset.IsASCII(column.Name)
+}
+
+// UpdateMayUse reports whether the clause ON DUPLICATE KEY UPDATE may read or change a column.
+// Libraries write "id = id" to skip a row, which does neither.
+func UpdateMayUse(s *syntax.Statement, column string) bool {
+	mentions := func(t sqltext.Token) bool { return t.IsName() && t.Lower() == column }
+	if alias := s.Tokens.Find(1, "as"); alias >= 0 && s.Tokens.Is(alias+2, "(") { // it renames the columns
+		return true
+	}
+	return slices.ContainsFunc(s.OnDuplicate, func(a syntax.Assignment) bool {
+		keeps := len(a.Value) == 1 && mentions(a.Value[0]) && a.Column() == column
+		return !keeps && (a.Column() == column || slices.ContainsFunc(a.Value, mentions))
+	})
 }

@@ -5,6 +5,7 @@ import (
 	"strings"
 
 	"github.com/phxsql/phxsql/internal/sql/sqltext"
+	"github.com/phxsql/phxsql/internal/sql/syntax"
 )
 
 // The ID in the response to an INSERT is the first value that the statement has generated for a stored row. Only such
@@ -25,24 +26,24 @@ const (
 // The flag says that the session has CLIENT_FOUND_ROWS. No trigger may assign the column. If the statement calls
 // LAST_INSERT_ID(expr), it may not run any stored program.
 func IDEffectOf(t sqltext.Tokens, column AutoIncrement, affected uint64, foundRows bool) IDEffect {
-	insert, upsert := AsPlainInsert(t), upsertClause(t)
-	if insert == nil || column.Name == "" || setsInsertID(t[:upsert]) {
+	s := syntax.Parse(t)
+	insert, ignores := plainInsertOf(s), s.Ignore
+	if insert == nil || column.Name == "" || setsInsertIDOutsideUpdate(s) {
 		return IDUnknown
 	}
-	ignores := t[:t.SkipAny(1, WriteModifiers...)].Find(1, "ignore") >= 0
 	inserted := insert.effect(column)
 	switch {
 	case ignores && insert.Values(column) != nil && affected != uint64(insert.Rows()):
 		// With NO_AUTO_VALUE_ON_ZERO, the response can have the value that was generated for a skipped row.
 		return IDUnknown
-	case upsert == len(t):
+	case s.OnDuplicate == nil:
 		return inserted
 	case ignores, insert.Rows() != 1:
 		return IDUnknown
 	}
 	// An update that only InnoDB finds to be without effect reports the row's ID, and counts once without CLIENT_FOUND_ROWS.
 	// That happens if it assigns NULL again to a column with another default.
-	switch updated := updateEffect(t.From(upsert+4), column); {
+	switch updated := updateEffect(s.OnDuplicate, column); {
 	case affected == 2, updated == inserted:
 		return updated
 	case affected == 1 && foundRows && inserted == IDReported:
@@ -51,13 +52,18 @@ func IDEffectOf(t sqltext.Tokens, column AutoIncrement, affected uint64, foundRo
 	return IDUnknown
 }
 
+func setsInsertIDOutsideUpdate(s *syntax.Statement) bool {
+	return slices.ContainsFunc(s.Rows, setsInsertID) || setsInsertID(s.Source) ||
+		slices.ContainsFunc(s.Assignments, func(a syntax.Assignment) bool { return setsInsertID(a.Value) })
+}
+
 // updateEffect examines the assignments after ON DUPLICATE KEY UPDATE.
-func updateEffect(assignments sqltext.Tokens, column AutoIncrement) IDEffect {
+func updateEffect(assignments []syntax.Assignment, column AutoIncrement) IDEffect {
 	effect := IDUnchanged
-	for _, a := range assignments.Split(",") {
-		switch {
-		case !setsInsertID(a):
-		case len(a) == 6 && a.Match(1, "=", "last_insert_id", "(") && a[0].Lower() == column.Name && a[4].Lower() == column.Name:
+	for _, a := range assignments {
+		switch v := a.Value; {
+		case !setsInsertID(v):
+		case len(v) == 4 && v.Match(0, "last_insert_id", "(") && a.Column() == column.Name && v[2].Lower() == column.Name:
 			effect = IDReported
 		default:
 			return IDUnknown
@@ -92,7 +98,12 @@ func isPositiveInteger(t sqltext.Token) bool {
 	return t.Kind == sqltext.Number && t.Text[0] != '0' && strings.Trim(t.Text, "0123456789") == ""
 }
 
-// InsertHead returns the tokens of an INSERT or REPLACE that precede its rows, or nil if the tokens end before those.
+// InsertHead replaces the rows of a truncated INSERT or REPLACE by a query whose values are not
+// known. It returns nil if the tokens end before the rows.
 func InsertHead(t sqltext.Tokens) sqltext.Tokens {
-	return t[:max(t.Find(1, "values", "select"), 0)]
+	rows := t.Find(1, "values", "select")
+	if rows < 0 {
+		return nil
+	}
+	return append(t[:rows:rows], sqltext.Token{Kind: sqltext.Word, Text: "SELECT"}, sqltext.Token{Kind: sqltext.Symbol, Text: "?"})
 }

@@ -48,7 +48,7 @@ var safeguards = []struct {
 	{mutants.Mutant{Name: "time", File: stateFolder + "replay_time.go", Old: "times[i] = sent[i]", New: "times[i] = sent[i].Add(-5 * time.Millisecond)"},
 		bySchedules, "kill-mysqld", "wrong time"},
 	{mutants.Mutant{Name: "unique-id", File: stateFolder + "replay_ids.go",
-		Old: "p.forced = column.Unique && p.insert.Generates(column)", New: "p.forced = p.insert.Generates(column)"},
+		Old: "p.forced = column.Unique", New: "p.forced = true"},
 		bySchedules, "kill-mysqld", "duplicate ID"},
 	{mutants.Mutant{Name: "phase", File: "internal/proxy/recovery.go", Old: "s.port.proxy.AwaitRecovery(canceled)"}, byWorkloads, "kill-mysqld", twoHolders},
 	{mutants.Mutant{Name: "revocation", File: "internal/cluster/clients/claims/claims.go", Old: "c.revoked[id] = at"},
