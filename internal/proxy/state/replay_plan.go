@@ -130,7 +130,7 @@ func (c *Command) plan(p *plannedStep, programs Programs) bool {
 		return false
 	case tokens.Is(0, "describe", "desc", "explain") && !statement.DescribesTable(tokens):
 		return false
-	case statement.ListsUserVariables(tokens):
+	case statement.ListsUserVariables(syntax.Of(only)):
 		p.listsVariables = true
 		return true
 	}

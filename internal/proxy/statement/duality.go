@@ -1,6 +1,9 @@
 package statement
 
-import "github.com/phxsql/phxsql/internal/sql/sqltext"
+import (
+	"github.com/phxsql/phxsql/internal/sql/sqltext"
+	"github.com/phxsql/phxsql/internal/sql/syntax"
+)
 
 // An UPDATE of a JSON duality view replaces a document. It can therefore insert, update and delete
 // rows in each table of the view, unlike an UPDATE of another view.
@@ -22,13 +25,10 @@ func withoutDualityTags(definition string, mode sqltext.Mode) (_ string, duality
 	return e.String(), duality
 }
 
-// dualityTables returns the tables of a JSON duality view. Each of its query blocks has one.
-func dualityTables(definition sqltext.Tokens) (tables []Table) {
-	for i := range definition {
-		if definition.Match(i, "from") {
-			schema, name, _ := definition.QualifiedName(i + 1)
-			tables = append(tables, Table{schema, name})
-		}
+// dualityTables returns the tables of a JSON duality view, all of which a write through it can change.
+func dualityTables(definition *syntax.Statement) (tables []Table) {
+	for t := range definition.AllTables(syntax.Reads) {
+		tables = append(tables, Table{t.Schema, t.Name.Name})
 	}
 	return tables
 }

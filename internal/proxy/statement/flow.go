@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"github.com/phxsql/phxsql/internal/sql/sqltext"
+	"github.com/phxsql/phxsql/internal/sql/syntax"
 )
 
 // facts is what has certainly happened on every path to a statement.
@@ -38,13 +39,9 @@ func (f facts) meet(other facts) facts {
 
 // block is a compound statement that has not ended yet.
 type block struct {
-	label    string
-	entry    facts
-	branches []facts // at the ends of the earlier branches
-	handler  bool    // it is the body of a handler
-	// exhaustive is set if one of the branches runs to its end, unless an enclosing block is left.
-	exhaustive bool
-	temporary  []Table // created in the current branch, and not dropped yet
+	label     string
+	temporary []Table // created in the current branch, and not dropped yet
+	handler   bool    // it is the body of a handler
 }
 
 // flow follows the order of a text's statements; see Inputs.
@@ -63,34 +60,13 @@ func newFlow() *flow {
 	return &flow{known: facts{variables: map[string]bool{}}, blocks: make([]block, 1)}
 }
 
-// bodyStarts are the keywords by which the first statement of a program or a handler is found.
-var bodyStarts = slices.Concat(verbs, []string{"begin", "if", "case", "loop", "while", "repeat", "return", "set", "do", "with", "get", "signal", "resignal"})
-
-// skipToBody returns the tokens from the first such keyword or its label.
-func (f *flow) skipToBody(t sqltext.Tokens) sqltext.Tokens {
-	at := t.Find(0, bodyStarts...)
-	for t.Is(at, "set") && t.Is(at-1, "character", "char", "returns") {
-		at = t.Find(at+1, bodyStarts...)
-	}
-	if t.Is(at-1, ":") {
-		at -= 2
-	}
-	f.expressions(t[:max(at, 0)])
-	return t.From(at)
-}
-
-// program follows a definition from the end of its name or its parameters.
-func (f *flow) program(t sqltext.Tokens) {
-	for i, s := range t.Parts() {
-		if i == 0 {
-			s = f.skipToBody(s)
-		}
-		for len(s) > 0 {
-			s = f.step(s)
-		}
+// program follows the body of a definition.
+func (f *flow) program(definition *syntax.Statement) {
+	if body := definition.Body(); body != nil {
+		f.nested(body)
 	}
 	f.leave("")
-	if len(f.blocks) != 1 {
+	if definition.Unknown {
 		f.giveUp()
 	}
 }
@@ -103,96 +79,55 @@ func (f *flow) giveUp() {
 
 func (f *flow) innermost() *block { return &f.blocks[len(f.blocks)-1] }
 
-// step consumes a clause of a compound statement, or a simple statement, and returns the remaining tokens.
-func (f *flow) step(s sqltext.Tokens) sqltext.Tokens {
-	label := ""
-	if s.Is(1, ":") {
-		label, s = s[0].Lower(), s[2:]
-	}
-	if s.Is(0, "begin", "loop", "repeat", "while", "if", "case") {
-		f.blocks = append(f.blocks, block{label: label, entry: f.known.clone(), exhaustive: s.Is(0, "case")})
-	}
-	switch {
-	case s.Is(0, "begin", "loop", "repeat"):
-		return s[1:]
-	case s.Is(0, "while", "if", "case"):
-		return f.condition(s)
-	case s.Is(0, "elseif", "when"):
-		f.endBranch()
-		return f.condition(s)
-	case s.Is(0, "else"):
-		f.endBranch()
-		f.innermost().exhaustive = true
-		return s[1:]
-	case s.Is(0, "end", "until"):
-		f.expressions(s)
-		f.endBlock()
-	case s.Is(0, "declare") && s.Match(2, "handler", "for"):
-		return f.handler(s)
+// nested follows a statement of a program.
+func (f *flow) nested(s *syntax.Statement) {
+	switch s.Kind {
+	case syntax.Handler:
+		continues := s.Tokens.Is(1, "continue")
+		if conditions := s.Branches[0].Condition; !continues || len(conditions) != 2 || !conditions.Match(0, "not", "found") {
+			f.effects |= HandlesErrors
+			f.doubtful = f.doubtful || continues
+		}
+		f.compound(s)
+	case syntax.Block, syntax.Conditional, syntax.Loop:
+		f.compound(s)
 	default:
 		f.statement(s)
 	}
-	if f.innermost().handler {
-		f.endBlock()
-	}
-	return nil
 }
 
-// condition consumes a clause up to its THEN or DO.
-func (f *flow) condition(s sqltext.Tokens) sqltext.Tokens {
-	keyword, cases := "then", 0
-	if s.Is(0, "while") {
-		keyword = "do"
-	}
-	for at := s.Find(1, keyword, "case", "end"); at > 0; at = s.Find(at+1, keyword, "case", "end") {
-		switch {
-		case s.Is(at, "case"):
-			cases++
-		case s.Is(at, "end"):
-			cases--
-		case cases == 0:
-			f.expressions(s[:at])
-			return s[at+1:]
-		}
-	}
-	f.giveUp()
-	return nil
-}
-
-func (f *flow) handler(s sqltext.Tokens) sqltext.Tokens {
-	if !s.Match(1, "continue", "handler", "for", "not", "found") || s.Is(6, ",") {
-		f.effects |= HandlesErrors
-		f.doubtful = f.doubtful || s.Is(1, "continue")
-	}
-	f.blocks = append(f.blocks, block{entry: f.known.clone(), handler: true})
-	return f.skipToBody(s[3:])
-}
-
-func (f *flow) endBranch() {
-	b := f.innermost()
-	if len(f.blocks) == 1 {
-		f.giveUp()
-		return
-	}
-	if len(b.temporary) > 0 {
-		f.effects |= KeepsTemporaryTables
-	}
-	b.branches = append(b.branches, f.known)
-	f.known = b.entry.clone()
-}
-
-func (f *flow) endBlock() {
-	f.endBranch()
-	if len(f.blocks) == 1 {
-		return
-	}
-	if b := f.innermost(); b.exhaustive {
-		f.known = b.branches[0]
-		for _, branch := range b.branches[1:] {
-			f.known = f.known.meet(branch)
-		}
+// compound follows the branches of a statement. What they establish holds afterward only if one of
+// them always runs to its end, unless an enclosing block is left.
+func (f *flow) compound(s *syntax.Statement) {
+	f.blocks = append(f.blocks, block{label: s.Label, handler: s.Kind == syntax.Handler})
+	entry := f.known.clone()
+	var ends []facts
+	for _, branch := range s.Branches {
+		f.branch(branch, s.Tokens.Is(0, "repeat"))
+		ends, f.known = append(ends, f.known), entry.clone()
 	}
 	f.blocks = f.blocks[:len(f.blocks)-1]
+	if s.Kind == syntax.Conditional && (s.Tokens.Is(0, "case") || s.Branches[len(s.Branches)-1].Condition == nil) {
+		f.known = ends[0]
+		for _, end := range ends[1:] {
+			f.known = f.known.meet(end)
+		}
+	}
+}
+
+func (f *flow) branch(branch syntax.Branch, conditionFollows bool) {
+	if !conditionFollows {
+		f.condition(branch.Condition)
+	}
+	for _, s := range branch.Body {
+		f.nested(s)
+	}
+	if conditionFollows {
+		f.condition(branch.Condition)
+	}
+	if len(f.innermost().temporary) > 0 {
+		f.effects |= KeepsTemporaryTables
+	}
 }
 
 // leave notes a jump out of the block with the given label, or out of all blocks.
@@ -208,8 +143,9 @@ func (f *flow) leave(label string) {
 }
 
 // statement follows a simple statement.
-func (f *flow) statement(s sqltext.Tokens) {
-	for _, name := range f.expressions(s) {
+func (f *flow) statement(outline *syntax.Statement) {
+	s := outline.Tokens
+	for _, name := range f.expressions(outline) {
 		if !f.doubtful {
 			f.known.variables[name] = true
 		}
@@ -219,9 +155,9 @@ func (f *flow) statement(s sqltext.Tokens) {
 		f.known.values |= ReadsRowCount | ReadsFoundRows
 	case s.Is(0, "insert", "replace", "update", "delete"):
 		f.known.values |= ReadsRowCount
-		f.insert(ParsePlainInsert(s))
-	case s.Is(0, "leave", "iterate"):
-		f.leave(s.At(1).Lower())
+		f.insert(onlyPlainInsertOf(outline))
+	case outline.Kind == syntax.Jump:
+		f.leave(outline.Label)
 	case s.Is(0, "return"):
 		f.leave("")
 	case s.Is(0, "use"):

@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"github.com/phxsql/phxsql/internal/sql/sqltext"
+	"github.com/phxsql/phxsql/internal/sql/syntax"
 )
 
 // Inputs lists the session values that a text or a stored program may read before it has set them. It does not
@@ -47,14 +48,19 @@ func InputsOf(script *sqltext.Script) (in *Inputs, assigned []string) {
 		f.giveUp()
 	}
 	for _, s := range script.Parts() {
-		f.statement(s)
+		f.statement(syntax.Parse(s))
 	}
 	return &f.Inputs, slices.Collect(maps.Keys(f.known.variables))
 }
 
-// expressions records what a statement or a condition reads, and returns the user variables that it certainly
-// assigns.
-func (f *flow) expressions(s sqltext.Tokens) (assigned []string) {
+// condition records what an expression reads.
+func (f *flow) condition(s sqltext.Tokens) {
+	f.values(s)
+	f.variables(s)
+}
+
+// values records the reads of values such as LAST_INSERT_ID(), and of all user variables at once.
+func (f *flow) values(s sqltext.Tokens) {
 	for i, t := range s {
 		switch {
 		case !t.IsName():
@@ -66,12 +72,21 @@ func (f *flow) expressions(s sqltext.Tokens) (assigned []string) {
 			f.AnyVariable = true
 		}
 	}
+}
+
+// expressions records what a statement reads, and returns the user variables that it certainly assigns.
+func (f *flow) expressions(outline *syntax.Statement) (assigned []string) {
+	s := outline.Tokens
+	f.values(s)
 	if s.Is(0, "show") && s.Find(1, "variables") > 0 {
 		f.read(ReadsInsertID)
 	}
 	switch {
-	case s.Is(0, "call"):
-		return f.call(s)
+	case outline.Unknown:
+		f.variables(s)
+		return nil
+	case outline.Kind == syntax.Call:
+		return f.call(outline.Calls[0])
 	case s.Is(0, "set", "get"):
 		return f.assignments(s)
 	}
@@ -87,12 +102,12 @@ var UserVariablesTable = NameOf("user_variables_by_thread")
 
 // ListsUserVariables reports whether a statement is a query for only the names in UserVariablesTable, without
 // functions or variables.
-func ListsUserVariables(s sqltext.Tokens) bool {
-	schema, table, end := s.QualifiedName(3)
-	if !s.Match(0, "select", "variable_name", "from") || !strings.EqualFold(schema+"."+table, "performance_schema.user_variables_by_thread") {
+func ListsUserVariables(s *syntax.Statement) bool {
+	if s.Unknown || len(s.Tables) != 1 || !s.Tokens.Match(0, "select", "variable_name", "from") ||
+		!strings.EqualFold(s.Tables[0].Schema+"."+s.Tables[0].Name.Name, "performance_schema.user_variables_by_thread") {
 		return false
 	}
-	return end == len(s) || (s.Is(end, "where") && findKeyword(s[end:], "(", "@", "@@", "select", "table", "into", "for", "lock") < 0)
+	return len(s.Blocks) == 1 && s.Main.Into == nil && s.Main.Locks == nil && findKeyword(s.Tokens, "(", "@", "@@") < 0
 }
 
 var valueFunctions = map[string]Effects{"last_insert_id": ReadsInsertID, "row_count": ReadsRowCount, "found_rows": ReadsFoundRows}
@@ -108,15 +123,14 @@ func (f *flow) read(value Effects) {
 	}
 }
 
-func (f *flow) call(s sqltext.Tokens) (assigned []string) {
-	_, _, list := s.QualifiedName(1)
-	for position, a := range listAt(s, list) {
+func (f *flow) call(c syntax.Routine) (assigned []string) {
+	for position, a := range elements(c.Arguments) {
 		name := a.At(1).Lower()
 		if len(a) != 2 || !a.Is(0, "@") || !IsComparable(name) || f.known.variables[name] {
 			f.variables(a)
 			continue
 		}
-		f.Arguments = append(f.Arguments, Argument{s[list-1].Lower(), name, position})
+		f.Arguments = append(f.Arguments, Argument{c.Tokens[len(c.Tokens)-1].Lower(), name, position})
 		assigned = append(assigned, name)
 	}
 	return assigned

@@ -17,8 +17,9 @@ type PlainInsert struct {
 }
 
 // ParsePlainInsert returns nil for any other statement, such as an upsert or INSERT IGNORE.
-func ParsePlainInsert(t sqltext.Tokens) *PlainInsert {
-	s := syntax.Parse(t)
+func ParsePlainInsert(t sqltext.Tokens) *PlainInsert { return onlyPlainInsertOf(syntax.Parse(t)) }
+
+func onlyPlainInsertOf(s *syntax.Statement) *PlainInsert {
 	if s.Kind != syntax.Insert || s.Ignore || s.OnDuplicate != nil {
 		return nil
 	}

@@ -61,9 +61,10 @@ func Programs(text string, mode sqltext.Mode) (defined []Program, relevant bool)
 		p.Effects |= SelectsSchema
 		p.Uses = sortedNames(withTriggers(p.Uses))
 	}
-	p.follow(tokens, d)
+	outline := syntax.Parse(tokens)
+	p.follow(tokens, outline, d)
 	if duality {
-		p.Inputs.Access.Targets = dualityTables(tokens)
+		p.Inputs.Access.Targets = dualityTables(outline)
 	}
 	if d.Kind == ddl.Procedure {
 		p.Inputs.FinalCommit = FinalCommit{finalCommitOf(tokens.From(d.Next)), mode}
@@ -83,17 +84,17 @@ func Programs(text string, mode sqltext.Mode) (defined []Program, relevant bool)
 	default:
 		defined = []Program{p, p.named(callClass(d.Kind == ddl.Procedure, p.Name == nonASCII))}
 	}
-	return append(defined, writers(d, text, mode)...), true
+	return append(defined, writers(d, outline, tokens, text, mode)...), true
 }
 
 // writers returns the programs that say what a routine or view writes, and whether it can run elsewhere.
-func writers(d ddl.Statement, text string, mode sqltext.Mode) (defined []Program) {
+func writers(d ddl.Statement, outline *syntax.Statement, t sqltext.Tokens, text string, mode sqltext.Mode) (defined []Program) {
 	var writer Program
 	names := []Name{NameOf(d.Object().Name)}
 	if d.Kind != ddl.View {
 		names = appendCallNames(nil, d.Kind == ddl.Procedure, d.Object().Name)
 	}
-	writer.Effects, writer.Uses = writesOfProgram(text, mode, d.Next)
+	writer.Effects, writer.Uses = writesOfProgram(outline, t.From(d.Next))
 	if d.Kind != ddl.Procedure {
 		writer.Effects |= portabilityOf(d.Kind == ddl.View, text, mode, d.Next)
 		writer.Effects |= repetitionOfProgram(d.Kind == ddl.View, text, mode, d.Next)
@@ -105,20 +106,20 @@ func writers(d ddl.Statement, text string, mode sqltext.Mode) (defined []Program
 }
 
 // follow adds what depends on the order of the statements in a program's definition.
-func (p *Program) follow(t sqltext.Tokens, d ddl.Statement) {
+func (p *Program) follow(t sqltext.Tokens, outline *syntax.Statement, d ddl.Statement) {
 	f := newFlow()
 	body := t.From(t.SkipParentheses(d.Next))
 	if d.Kind == ddl.Trigger {
 		body = t.From(t.Find(0, "each"))
 	}
 	if d.Kind == ddl.View {
-		f.expressions(body)
+		f.condition(body)
 	} else {
-		f.program(body)
+		f.program(outline)
 	}
 	f.Stored = true
 	f.Routine = d.Kind == ddl.Procedure || d.Kind == ddl.Function
-	f.Access = accessOfProgram(syntax.Parse(t), body, d.Kind)
+	f.Access = accessOfProgram(outline, body, d.Kind)
 	if d.Kind == ddl.Procedure {
 		f.Procedure = t.At(d.Next - 1).Lower()
 		for _, parameter := range listAt(t, d.Next) {

@@ -7,6 +7,7 @@ import (
 	"github.com/phxsql/phxsql/internal/sql/charset"
 	"github.com/phxsql/phxsql/internal/sql/ddl"
 	"github.com/phxsql/phxsql/internal/sql/sqltext"
+	"github.com/phxsql/phxsql/internal/sql/syntax"
 )
 
 // Writes describes the parts of a text that a server with super_read_only could refuse. Such a
@@ -31,9 +32,21 @@ type Writes struct {
 
 // WritesOf analyzes the statements of a command.
 func WritesOf(text string, mode sqltext.Mode) Writes {
-	var w writeScanner
-	w.scan(sqltext.NewLexer(text, mode))
-	return w.Writes
+	w := writeScanner{blocks: [][]Table{nil}}
+	lexer := sqltext.NewLexer(text, mode)
+	var s sqltext.Tokens
+	for {
+		switch t := lexer.Next(); {
+		case t.Kind == sqltext.End:
+			w.clientStatement(s)
+			return w.Writes
+		case t.Text == ";":
+			w.clientStatement(s)
+			s = s[:0]
+		case len(s) < maxTokens, t.IsName(), t.Is("(", ".") && s[len(s)-1].IsName(): // beyond the limit, keep only what a call needs
+			s = append(s, t)
+		}
+	}
 }
 
 // ProgramEffects reports the effects of the stored programs with the given names. The result is incomplete while
@@ -73,13 +86,16 @@ func appendCallNames(names []Name, procedure bool, routine string) []Name {
 	return appendName(names, CallName(procedure, routine))
 }
 
-// writesOfProgram returns the effects and the sorted names of a routine or view, given its
-// definition and the number of tokens up to the end of its name.
-func writesOfProgram(text string, mode sqltext.Mode, head int) (Effects, []Name) {
-	w := writeScanner{program: true}
-	lexer := sqltext.NewLexer(text, mode)
-	lexer.Take(head)
-	w.scan(lexer)
+// writesOfProgram returns the effects and the sorted names of a routine or view, given its definition.
+func writesOfProgram(definition *syntax.Statement, afterName sqltext.Tokens) (Effects, []Name) {
+	w := writeScanner{program: true, blocks: [][]Table{nil}}
+	for _, s := range afterName.Parts() {
+		w.expressions(s)
+	}
+	w.branches(definition)
+	if definition.Unknown {
+		w.Effects |= MayWrite
+	}
 	if w.Certain || len(w.Tables) > 0 {
 		w.Effects |= MayWrite
 	}
@@ -98,61 +114,47 @@ type writeScanner struct {
 	rebound bool
 }
 
-func (w *writeScanner) scan(lexer sqltext.Lexer) {
-	w.blocks = [][]Table{nil}
-	var s sqltext.Tokens
-	for {
-		switch t := lexer.Next(); {
-		case t.Kind == sqltext.End:
-			w.statement(s)
-			return
-		case t.Text == ";":
-			w.statement(s)
-			s = s[:0]
-		case len(s) < maxTokens, t.IsName(), t.Is("(", ".") && s[len(s)-1].IsName(): // beyond the limit, keep only what a call needs
-			s = append(s, t)
-		}
-	}
-}
-
-// verbs are the keywords that can begin a statement that the scanner classifies.
-var verbs = []string{
-	"select", "call", "insert", "replace", "update", "delete", "load", "create", "alter", "drop", "rename", "truncate", "analyze", "optimize",
-	"repair", "grant", "revoke", "install", "uninstall", "import", "lock", "execute", "show", "explain", "describe",
-}
-
-func (w *writeScanner) statement(s sqltext.Tokens) {
+func (w *writeScanner) clientStatement(s sqltext.Tokens) {
 	w.expressions(s)
-	start := 0
-	if w.program || s.Is(0, "with") {
-		start = s.Find(0, verbs...)
-		for s.Is(start, "insert", "replace", "truncate") && s.Is(start+1, "(") { // a function
-			start = s.Find(start+1, verbs...)
-		}
-		if start < 0 {
-			start = len(s)
-		}
-		w.nest(s[:start])
+	if s.Is(0, "select") { // only its expressions can write
+		return
 	}
-	s = s[start:]
+	if len(s) >= maxTokens && s.Is(0, "insert", "replace") {
+		if head := InsertHead(s); head != nil {
+			s = head
+		}
+	}
+	w.statement(syntax.Parse(s))
+}
+
+// branches adds the nested statements. A temporary table that was created in a block or branch is
+// forgotten when that ends.
+func (w *writeScanner) branches(s *syntax.Statement) {
+	for _, branch := range s.Branches {
+		w.blocks = append(w.blocks, nil)
+		for _, nested := range branch.Body {
+			w.statement(nested)
+		}
+		w.blocks = w.blocks[:len(w.blocks)-1]
+	}
+}
+
+func (w *writeScanner) statement(outline *syntax.Statement) {
+	s := outline.Tokens
 	w.Logged = w.Logged || (s.Is(0, "flush", "analyze", "optimize", "repair") && !s.Is(1, "local", "no_write_to_binlog"))
 	switch {
-	case s.Is(0, "insert", "replace"):
-		w.table(s, s.SkipAny(1, "low_priority", "high_priority", "delayed", "ignore", "into"))
-	case s.Is(0, "update"):
-		w.update(s.From(s.SkipAny(1, "low_priority", "ignore")))
-	case s.Is(0, "delete"):
-		w.delete(s.From(s.SkipAny(1, "low_priority", "quick", "ignore")))
-	case s.Is(0, "load") && !s.Is(1, "index"):
-		w.table(s, s.Find(1, "table")+1)
-	case s.Match(0, "drop", "prepare"), s.Match(0, "alter", "instance", "reload"):
+	case outline.IsWrite():
+		w.write(outline)
+	case s.Match(0, "drop", "prepare"), s.Match(0, "alter", "instance", "reload"), outline.Kind == syntax.Explain:
 	case s.Is(0, "create", "alter", "drop", "rename", "truncate", "analyze", "optimize", "repair"):
 		w.definition(ddl.Parse(s))
+	case outline.Branches != nil:
+		w.branches(outline)
 	case s.Is(0, "grant", "revoke", "install", "uninstall", "import", "binlog"),
 		s.Match(0, "xa", "prepare"), s.Match(0, "xa", "commit") && s.Find(2, "phase") < 0,
 		s.Match(0, "start", "transaction") && s.Find(2, "write") > 0:
 		w.Certain = true
-	case s.Is(0, "execute"), s.Is(0, "lock") && s.Find(1, "write") > 0:
+	case s.Is(0, "execute"), s.Is(0, "lock") && s.Find(1, "write") > 0, s.Is(0, "with") && outline.Unknown:
 		w.Effects |= MayWrite
 	case s.Is(0, "use"):
 		w.rebound, w.blocks[0] = true, nil
@@ -189,33 +191,16 @@ func enablesWrites(text string) bool {
 	return strings.Contains(text, "transaction_read_only") || strings.Contains(text, "transaction read write")
 }
 
-// nest tracks the blocks and branches of a compound statement, given the tokens that precede a
-// simple statement. A temporary table that was created in a block or branch is forgotten when that
-// block or branch ends.
-func (w *writeScanner) nest(s sqltext.Tokens) {
-	last := len(w.blocks) - 1
-	if s.Is(0, "end", "until", "else", "elseif", "when") {
-		w.blocks[last] = nil
-		if last > 0 {
-			w.blocks = w.blocks[:last]
-		}
-	}
-	if s.Is(0, "end", "until") || (s.Is(0, "set", "return", "declare") && s.Find(0, "begin") < 0) {
+// write records the tables that a DML statement changes. If a multiple-table UPDATE assigns a column
+// without a qualifier, only the server knows its table.
+func (w *writeScanner) write(s *syntax.Statement) {
+	isUnqualified := func(a syntax.Assignment) bool { return a.Qualifier() == "" }
+	if s.Unknown || (s.Kind == syntax.Update && s.Main.Joined > 1 && slices.ContainsFunc(s.Assignments, isUnqualified)) {
+		w.Effects |= MayWrite
 		return
 	}
-	for i, t := range s {
-		if t.Is("begin", "then", "else", "loop") || (t.Is("repeat") && !s.Is(i+1, "(")) || t.Is("while") {
-			w.blocks = append(w.blocks, nil)
-		}
-	}
-}
-
-// table records a change of the table whose name begins at token i.
-func (w *writeScanner) table(s sqltext.Tokens, i int) {
-	if schema, name, next := s.QualifiedName(i); next > i {
-		w.change(Table{schema, name})
-	} else {
-		w.Effects |= MayWrite
+	for t := range s.AllTables(syntax.Changes) {
+		w.change(Table{t.Schema, t.Name.Name})
 	}
 }
 
@@ -228,47 +213,6 @@ func (w *writeScanner) change(t Table) {
 	case !slices.Contains(w.Tables, t):
 		w.Tables = append(w.Tables, t)
 	}
-}
-
-// update records the table that an UPDATE statement changes. The tokens begin at the statement's
-// first table. For a multi-table UPDATE, the changed table is known only if every assigned column
-// is qualified with the name or alias of the first table. Otherwise the statement gets the effect
-// MayWrite.
-func (w *writeScanner) update(s sqltext.Tokens) {
-	set := s.Find(0, "set")
-	if join := s.Find(0, ",", "join", "straight_join"); join >= 0 && join < set {
-		assignments, alias := s[set+1:], firstAlias(s)
-		if slices.ContainsFunc(assignments.Split(","), func(a sqltext.Tokens) bool { return a.At(0).Value() != alias || !a.Is(1, ".") || a.Is(3, ".") }) {
-			w.Effects |= MayWrite
-			return
-		}
-	}
-	w.table(s, 0)
-}
-
-// delete records the table that a DELETE statement changes. The tokens begin after the statement's
-// modifiers. For a multi-table DELETE, the changed table is known only if the statement deletes
-// from the first table of its join. Otherwise the statement gets the effect MayWrite.
-func (w *writeScanner) delete(s sqltext.Tokens) {
-	switch {
-	case s.Is(0, "from") && s.Find(1, "using") < 0:
-		w.table(s, 1)
-	case s.Is(1, "from") && s[0].Value() == firstAlias(s[2:]):
-		w.table(s, 2)
-	default:
-		w.Effects |= MayWrite
-	}
-}
-
-// firstAlias returns the name by which a statement refers to the first table of a join.
-func firstAlias(s sqltext.Tokens) string {
-	_, name, next := s.QualifiedName(0)
-	next = s.Skip(next, "as")
-	if s.At(next).IsName() &&
-		!s.Is(next, "join", "straight_join", "inner", "cross", "left", "right", "natural", "use", "force", "ignore", "partition", "where") {
-		return s[next].Value()
-	}
-	return name
 }
 
 func (w *writeScanner) definition(d ddl.Statement) {
