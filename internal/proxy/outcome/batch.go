@@ -6,7 +6,7 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/wire"
 	"github.com/phxsql/phxsql/internal/proxy/statement"
 	"github.com/phxsql/phxsql/internal/sql/ddl"
-	"github.com/phxsql/phxsql/internal/sql/sqltext"
+	"github.com/phxsql/phxsql/internal/sql/syntax"
 )
 
 // The log does not say which statement of a batch has committed a transaction, and a statement that changes nothing
@@ -75,7 +75,8 @@ func (p *progress) observe(status uint16) {
 }
 
 func (p *progress) run(s *statement.Part) bounds {
-	t := s.Text.Tokens()
+	o := syntax.Of(&s.Text)
+	t := o.Tokens
 	switch d := ddl.Parse(t); {
 	case s.Begins, s.Kind == statement.Commit:
 		b := p.endTransaction()
@@ -91,7 +92,7 @@ func (p *progress) run(s *statement.Part) bounds {
 	case s.Kind == statement.Set && s.Effects&statement.ReadsData == 0, s.Schema != "", s.OnlyReads:
 		return bounds{}
 	case s.Kind == statement.Set, s.Kind == statement.Select, s.Kind == statement.Insert, s.Kind == statement.Update, s.Kind == statement.Show:
-		return p.write(!p.unlogged && changesRows(s, t))
+		return p.write(!p.unlogged && changesRows(s, o))
 	case !d.Unknown && !d.Temporary && (d.Is(ddl.Create, ddl.Table) || d.Is(ddl.Alter, ddl.Table) || d.Kind == ddl.Index):
 		b := p.endTransaction()
 		b.add(atMostOne(!p.unlogged && t.Find(0, "exists") < 0, true))
@@ -120,9 +121,9 @@ func (p *progress) write(certain bool) bounds {
 
 // changesRows reports whether a statement has certainly changed a row if it has succeeded. REPLACE and an upsert can
 // count a row that stays the same.
-func changesRows(s *statement.Part, t sqltext.Tokens) bool {
-	if insert := statement.ParsePlainInsert(t); insert != nil && insert.Rows() > 0 {
+func changesRows(s *statement.Part, o *syntax.Statement) bool {
+	if insert := statement.ParsePlainInsert(o.Tokens); insert != nil && insert.Rows() > 0 {
 		return true
 	}
-	return s.Changed && t.Is(0, "insert", "update", "delete") && !statement.IsUpsert(t)
+	return s.Changed && !o.Unknown && o.Tokens.Is(0, "insert", "update", "delete") && o.OnDuplicate == nil
 }

@@ -5,6 +5,7 @@ import (
 	"github.com/phxsql/phxsql/internal/proxy/statement"
 	"github.com/phxsql/phxsql/internal/sql/ddl"
 	"github.com/phxsql/phxsql/internal/sql/sqltext"
+	"github.com/phxsql/phxsql/internal/sql/syntax"
 )
 
 // isDDL reports whether a statement commits implicitly and is logged as text. This includes account statements and FLUSH.
@@ -36,7 +37,8 @@ func (s *Statement) completedDDL(d Done) bool {
 	return d.Transactions == 1 || (d.Transactions == 2 && s.InTransaction)
 }
 
-func (s *Statement) decideDDL(t sqltext.Tokens, d Done) (Verdict, protocol.Result) {
+func (s *Statement) decideDDL(o *syntax.Statement, d Done) (Verdict, protocol.Result) {
+	t := o.Tokens
 	parsed, none := ddl.Parse(t), protocol.Result{}
 	switch {
 	case s.InTransaction && d.Transactions == 1 && d.OnlyRows && !parsed.Temporary:
@@ -51,7 +53,7 @@ func (s *Statement) decideDDL(t sqltext.Tokens, d Done) (Verdict, protocol.Resul
 		return NotExecuted, none
 	case parsed.Temporary, (parsed.Kind == ddl.Account || t.Is(0, "set")) && (returnsSecret(t) || len(s.Text) > maxText):
 		return Executed, none
-	case parsed.Is(ddl.Create, ddl.Table) && (copiesRows(t) || len(s.Text) > maxText):
+	case parsed.Is(ddl.Create, ddl.Table) && (copiesRows(o) || o.Unknown):
 		if d.Rows == nil || d.Rows.Elsewhere > 0 || (d.Rows.Inserted > 0 && d.Rows.Table.AutoIncrement != "") || t.Find(0, "replace") >= 0 {
 			return Executed, none
 		}
@@ -75,11 +77,6 @@ func returnsSecret(t sqltext.Tokens) bool {
 }
 
 // copiesRows reports whether a CREATE TABLE has a query.
-func copiesRows(t sqltext.Tokens) bool {
-	for i := t.Object() + 1; i < len(t); i++ {
-		if t.Match(i, "select") || t.Match(i, "table") || t.Match(i, "values", "row") {
-			return true
-		}
-	}
-	return false
+func copiesRows(o *syntax.Statement) bool {
+	return o.DDL != nil && o.DDL.Is(ddl.Create, ddl.Table) && o.Source != nil
 }

@@ -6,6 +6,7 @@ import (
 	"github.com/phxsql/phxsql/internal/proxy/protocol"
 	"github.com/phxsql/phxsql/internal/proxy/statement"
 	"github.com/phxsql/phxsql/internal/sql/sqltext"
+	"github.com/phxsql/phxsql/internal/sql/syntax"
 )
 
 // Statement is an interrupted command, with the session state that determines its response.
@@ -38,12 +39,16 @@ const (
 // maxText is the number of bytes of a statement that are examined.
 const maxText = 1 << 20
 
-func (s *Statement) tokens() sqltext.Tokens {
-	statements := rewrite.ScriptOf(s.Text[:min(len(s.Text), maxText)], s.Mode).Statements
-	if len(statements) == 0 {
-		return nil
+// outline describes the first statement, with literals in place of the parameters; see
+// statement.WithParameterTypes. It is Unknown if the text is longer than maxText.
+func (s *Statement) outline() *syntax.Statement {
+	var tokens sqltext.Tokens
+	if statements := rewrite.ScriptOf(s.Text[:min(len(s.Text), maxText)], s.Mode).Statements; len(statements) > 0 {
+		tokens = statement.WithParameterTypes(statements[0].Tokens(), s.Parameters)
 	}
-	return statements[0].Tokens()
+	o := syntax.Parse(tokens)
+	o.Unknown = o.Unknown || len(s.Text) > maxText
+	return o
 }
 
 // Decide returns the verdict on an interrupted command. For Rebuilt and Succeeded, it also returns the response,
@@ -53,17 +58,17 @@ func Decide(s *Statement, d Done) (Verdict, protocol.Result) {
 	if d.Transactions == 0 {
 		return NotExecuted, none
 	}
-	t := s.tokens()
+	o := s.outline()
 	switch {
 	case kind == statement.Compound && !s.definesOnly(d.DDL):
-	case isDDL(t):
-		return s.decideDDL(t, d)
+	case isDDL(o.Tokens):
+		return s.decideDDL(o, d)
 	case d.Transactions > 1:
-	case kind == statement.Commit && (s.ChainMoves || s.onlyCommits(t)), kind == statement.XA:
+	case kind == statement.Commit && (s.ChainMoves || s.onlyCommits(o.Tokens)), kind == statement.XA:
 		return Rebuilt, none
 	case s.InTransaction: // the statement may have committed the open transaction implicitly, and then failed
 	case kind == statement.Insert, kind == statement.Update:
-		if result, ok := s.rowsResult(t, d); ok {
+		if result, ok := s.rowsResult(o, d); ok {
 			return Rebuilt, result
 		}
 		return Executed, none

@@ -4,61 +4,54 @@ import (
 	"cmp"
 	"fmt"
 	"math"
+	"slices"
 
 	"github.com/phxsql/phxsql/internal/mysql/table"
 	"github.com/phxsql/phxsql/internal/proxy/protocol"
 	"github.com/phxsql/phxsql/internal/proxy/statement"
-	"github.com/phxsql/phxsql/internal/sql/ddl"
 	"github.com/phxsql/phxsql/internal/sql/sqltext"
+	"github.com/phxsql/phxsql/internal/sql/syntax"
 )
 
-// target returns the table whose row changes determine a statement's response, if any, and the tokens after its name.
-func (s *Statement) target(t sqltext.Tokens) (table.Name, sqltext.Tokens) {
-	at := t.SkipAny(1, statement.WriteModifiers...)
-	switch parsed := ddl.Parse(t); {
-	case len(s.Text) > maxText:
-		return table.Name{}, nil
-	case parsed.Is(ddl.Create, ddl.Table) && copiesRows(t):
-		at = parsed.Object().From
-	case t.Match(0, "load", "data"):
-		at = t.Find(0, "table") + 1
-	case !t.Is(0, "insert", "replace", "update", "delete"):
-		return table.Name{}, nil
+// target returns the table whose row changes determine a statement's response, or the zero value.
+func (s *Statement) target(o *syntax.Statement) table.Name {
+	roles := syntax.Changes
+	if copiesRows(o) {
+		roles = syntax.Defines
 	}
-	return s.tableAt(t, at)
+	i := slices.IndexFunc(o.Tables, func(t syntax.Table) bool { return t.Role&roles != 0 })
+	if o.Unknown || i < 0 {
+		return table.Name{}
+	}
+	return s.qualified(o.Tables[i])
 }
 
-func (s *Statement) tableAt(t sqltext.Tokens, at int) (table.Name, sqltext.Tokens) {
-	schema, name, next := t.QualifiedName(at)
-	return table.Name{Schema: cmp.Or(schema, s.Schema), Name: name}, t.From(next)
+func (s *Statement) qualified(t syntax.Table) table.Name {
+	return table.Name{Schema: cmp.Or(t.Schema, s.Schema), Name: t.Name.Name}
 }
 
 // rowsResult rebuilds the response to a DML statement, if its row count and its insert ID are certain.
-func (s *Statement) rowsResult(t sqltext.Tokens, d Done) (r protocol.Result, ok bool) {
+func (s *Statement) rowsResult(o *syntax.Statement, d Done) (r protocol.Result, ok bool) {
 	rows := d.Rows
 	switch {
-	case s.Analysis.Effects&statement.SetsInsertID != 0:
+	case o.Unknown, s.Analysis.Effects&statement.SetsInsertID != 0:
 		return r, false
 	case d.Joined != nil:
-		return s.joinResult(t, d.Joined)
+		return s.joinResult(o, d.Joined)
 	case rows == nil || !rows.direct():
 		return r, false
 	}
-	t = statement.WithParameterTypes(t, s.Parameters)
-	_, rest := s.target(t)
-	ignores := t[:len(t)-len(rest)].Find(0, "ignore") >= 0
-	rest = skipAlias(rest)
 	r.AffectedRows = rows.total()
 	switch {
-	case t.Is(0, "insert", "replace"):
-		return s.insertResult(t, rows, ignores)
-	case t.Is(0, "load"): // it reports no ID, and LOCAL implies IGNORE
-		return r, t[:t.Find(0, "table")].Find(0, "replace") < 0 && !rows.Table.InsertTriggers && rows.Inserted == r.AffectedRows
-	case ignores: // a trigger can fail for a row that has been changed, but is not counted
-	case t.Is(0, "delete") && rows.Deleted == r.AffectedRows:
-		return r, len(rest) == 0 || rest.Is(0, "where", "order", "limit")
-	case t.Is(0, "update") && rows.Updated == r.AffectedRows && rest.Is(0, "set"):
-		if !s.Stored && rows.allMatchesChanged(rest) {
+	case o.Kind == syntax.Insert, o.Kind == syntax.Replace:
+		return s.insertResult(o, rows)
+	case o.Begins("load", "data"): // it reports no ID, and LOCAL implies IGNORE
+		return r, o.Tables[0].Role == syntax.Inserts && !rows.Table.InsertTriggers && rows.Inserted == r.AffectedRows
+	case o.Ignore: // a trigger can fail for a row that has been changed, but is not counted
+	case o.Kind == syntax.Delete && o.Main.Joined == 1:
+		return r, rows.Deleted == r.AffectedRows
+	case o.Kind == syntax.Update && o.Main.Joined == 1 && rows.Updated == r.AffectedRows:
+		if !s.Stored && rows.allMatchesChanged(o.Main) {
 			r.Info = fmt.Appendf(nil, "Rows matched: %d  Changed: %[1]d  Warnings: 0", rows.Updated)
 		}
 		return r, r.Info != nil || !s.FoundRows
@@ -68,16 +61,16 @@ func (s *Statement) rowsResult(t sqltext.Tokens, d Done) (r protocol.Result, ok 
 
 // insertResult rebuilds the response to an INSERT or REPLACE. A row that overwrites another counts twice. If it equals
 // that row, it is not logged, but counts once for REPLACE and with CLIENT_FOUND_ROWS.
-func (s *Statement) insertResult(t sqltext.Tokens, rows *Rows, ignores bool) (r protocol.Result, ok bool) {
-	replaces, upserts := t.Is(0, "replace"), statement.IsUpsert(t)
-	plain := !replaces && !upserts && !ignores
-	insert := statement.AsPlainInsert(t)
+func (s *Statement) insertResult(o *syntax.Statement, rows *Rows) (r protocol.Result, ok bool) {
+	replaces, upserts := o.Kind == syntax.Replace, o.OnDuplicate != nil
+	plain := !replaces && !upserts && !o.Ignore
+	insert := statement.AsPlainInsert(o.Tokens)
 	stored := rows.Inserted + rows.Updated
 	allLogged := plain || (insert != nil && stored == uint64(insert.Rows()))
 	switch {
 	case stored == 0, !replaces && rows.Deleted > 0, !replaces && !upserts && rows.Updated > 0:
 		return r, false
-	case ignores && (upserts || rows.Table.InsertTriggers), !allLogged && (replaces || (upserts && s.FoundRows)):
+	case o.Ignore && (upserts || rows.Table.InsertTriggers), !allLogged && (replaces || (upserts && s.FoundRows)):
 		return r, false
 	}
 	r.AffectedRows = rows.total() + rows.Updated
@@ -121,14 +114,4 @@ func (r *Rows) reportedRow(insert *statement.PlainInsert) int {
 		}
 	}
 	return len(values) - 1
-}
-
-func skipAlias(t sqltext.Tokens) sqltext.Tokens {
-	switch {
-	case t.Is(0, "as"):
-		return t.From(2)
-	case t.At(0).IsName() && !t.Is(0, "set", "where", "order", "limit"):
-		return t[1:]
-	}
-	return t
 }

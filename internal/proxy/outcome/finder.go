@@ -151,15 +151,15 @@ func (f *Finder) evict(end paxos.Instance) {
 
 // examine reads what the verdict on a statement needs from its last transaction. It omits what it cannot determine.
 func (f *Finder) examine(ctx context.Context, c journal.Commit, s *Statement) (d Done) {
-	t := s.tokens()
-	if joined := s.joinedTables(t); joined != nil {
+	o := s.outline()
+	if joined := s.joinedTables(o); joined != nil {
 		d.Joined, _, _ = f.read(ctx, c, s.Mode, joined)
 		return d
 	}
 	var targets []table.Name
-	if target, _ := s.target(t); target.Name != "" {
+	if target := s.target(o); target.Name != "" {
 		targets = append(targets, target)
-	} else if !isDDL(t) || !s.needsLoggedDDL() {
+	} else if !isDDL(o.Tokens) || !s.needsLoggedDDL() {
 		return d
 	}
 	var changes []*Rows

@@ -5,29 +5,16 @@ import (
 
 	"github.com/phxsql/phxsql/internal/mysql/table"
 	"github.com/phxsql/phxsql/internal/proxy/protocol"
-	"github.com/phxsql/phxsql/internal/proxy/statement"
-	"github.com/phxsql/phxsql/internal/sql/sqltext"
+	"github.com/phxsql/phxsql/internal/sql/syntax"
 )
 
-// joinedTables returns the tables of a multi-table UPDATE or DELETE, except for those in parentheses. It returns nil
-// for other statements.
-func (s *Statement) joinedTables(t sqltext.Tokens) (names []table.Name) {
-	start := t.SkipAny(1, statement.WriteModifiers...)
-	switch {
-	case len(s.Text) > maxText:
-		return nil
-	case t.Is(0, "delete") && t.Is(start-1, "from"):
-		start = t.Find(start, "using") + 1
-	case t.Is(0, "delete"):
-		start = t.Find(start, "from") + 1
-	case !t.Is(0, "update") || !s.Analysis.Statements[0].Joins:
+// joinedTables returns the tables that a multi-table UPDATE or DELETE joins. It returns nil for other statements.
+func (s *Statement) joinedTables(o *syntax.Statement) (names []table.Name) {
+	if o.Unknown || (o.Kind != syntax.Update && o.Kind != syntax.Delete) || o.Main.Joined == 1 {
 		return nil
 	}
-	if end := t.Find(start, "set", "where"); end > 0 {
-		t = t[:end]
-	}
-	for at := start; at > 0; at = t.Find(at, ",", "join", "straight_join") + 1 {
-		if name, _ := s.tableAt(t, at); name.Name != "" && !slices.Contains(names, name) {
+	for _, t := range o.Tables {
+		if name := s.qualified(t); t.Block == o.Main && !slices.Contains(names, name) {
 			names = append(names, name)
 		}
 	}
@@ -36,8 +23,8 @@ func (s *Statement) joinedTables(t sqltext.Tokens) (names []table.Name) {
 
 // joinResult rebuilds the response to a multi-table UPDATE or DELETE. Triggers and functions cannot change a table of
 // the join. A change of any other table is theirs, unless the join has a view, so it leaves the count unknown.
-func (s *Statement) joinResult(t sqltext.Tokens, joined []*Rows) (r protocol.Result, ok bool) {
-	if statement.IgnoresErrors(t) || (s.FoundRows && t.Is(0, "update")) {
+func (s *Statement) joinResult(o *syntax.Statement, joined []*Rows) (r protocol.Result, ok bool) {
+	if o.Ignore || (s.FoundRows && o.Kind == syntax.Update) {
 		return r, false
 	}
 	for _, rows := range joined {

@@ -6,23 +6,19 @@ import (
 	"strings"
 
 	"github.com/phxsql/phxsql/internal/sql/sqltext"
+	"github.com/phxsql/phxsql/internal/sql/syntax"
 )
 
 // allMatchesChanged reports whether an UPDATE cannot have matched more rows than it has changed, because of a unique
 // key or its LIMIT. The log has no trace of a matched row that stays the same.
-func (r *Rows) allMatchesChanged(t sqltext.Tokens) bool {
-	if at := t.Find(0, "limit"); at >= 0 && t.At(at+1).Text == strconv.FormatUint(r.Updated, 10) {
+func (r *Rows) allMatchesChanged(update *syntax.QueryBlock) bool {
+	if update.Limit.At(0).Text == strconv.FormatUint(r.Updated, 10) {
 		return true
 	}
-	where := t.Find(0, "where")
-	if where < 0 {
-		return false
-	}
-	if end := t.Find(where, "order", "limit"); end > 0 {
-		t = t[:end]
-	}
 	allowed := allowedValues{}
-	allowed.add(t[where+1:], maxNesting)
+	for _, e := range update.Equalities() {
+		allowed[e.Column[len(e.Column)-1].Lower()] = e.Values
+	}
 	return slices.ContainsFunc(r.Table.Keys, func(key map[string]string) bool { return r.exhausts(key, allowed) })
 }
 
@@ -60,31 +56,3 @@ func equalsOneValue(t sqltext.Tokens, dataType string, long bool) bool {
 
 // allowedValues maps lowercase column names to the expressions of which a matching row must equal one.
 type allowedValues map[string][]sqltext.Tokens
-
-// maxNesting is the depth of parentheses beyond which conditions are ignored.
-const maxNesting = 8
-
-// add records the comparisons with = and IN that a condition joins with AND.
-func (a allowedValues) add(condition sqltext.Tokens, depth int) {
-	if depth == 0 || condition.Find(0, "or", "xor", "|", ":=", "between", "case", "{", "interval", "select", "with", "table", "values") >= 0 {
-		return // an AND may not be the outermost operator
-	}
-	for _, term := range condition.Split("and") {
-		for term.At(0).IsName() && term.Is(1, ".") {
-			term = term[2:]
-		}
-		switch {
-		case parenthesized(term):
-			a.add(term[1:len(term)-1], depth-1)
-		case !term.At(0).IsName():
-		case term.Is(1, "="):
-			a[term[0].Lower()] = []sqltext.Tokens{term[2:]}
-		case term.Is(1, "in") && parenthesized(term[2:]):
-			a[term[0].Lower()] = term[3 : len(term)-1].Split(",")
-		}
-	}
-}
-
-func parenthesized(t sqltext.Tokens) bool {
-	return len(t) > 2 && t.Is(0, "(") && t.SkipParentheses(0) == len(t)
-}
