@@ -75,7 +75,8 @@ func (o *Oracle) Check(text string) string {
 	if len(s.Tokens) == 0 || (code == errUnknownColumn && mayChangeDerivedTable(s)) {
 		return ""
 	}
-	if o.Accepted++; s.Unknown != mustBeUnknown.MatchString(text) {
+	o.Accepted++
+	if s.Unknown != mustBeUnknown.MatchString(text) {
 		return fmt.Sprintf("the server reads the statement, and Unknown is %v", s.Unknown)
 	}
 	opened := o.openTables()

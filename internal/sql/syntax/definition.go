@@ -143,7 +143,8 @@ func (p *parser) routineHead(kind ddl.Kind) bool {
 	}
 	for !p.tokens.Is(p.at+1, ":") && (p.tokens.At(p.at).Kind == sqltext.String || p.is("comment", "language", "sql", "not", "deterministic",
 		"contains", "no", "reads", "modifies", "data", "security", "definer", "invoker")) {
-		if p.at++; p.tokens.Is(p.at-1, "language") && !p.is("sql") {
+		p.at++
+		if p.tokens.Is(p.at-1, "language") && !p.is("sql") {
 			return p.fail()
 		}
 	}

@@ -126,7 +126,8 @@ func (p *parser) findGroups() {
 		case t.Text == ";":
 			open = open[:0]
 		case t.Text == ")" && last >= 0:
-			if start := int(open[last]); last < MaxDepth {
+			start := int(open[last])
+			if last < MaxDepth {
 				p.groups[start] = group{end: int32(i), query: p.enclosesQuery(start)}
 			}
 			open = open[:last]
@@ -219,7 +220,8 @@ func (p *parser) inParentheses(read func()) sqltext.Tokens {
 		return nil
 	}
 	if read != nil {
-		if read(); p.at != end {
+		read()
+		if p.at != end {
 			p.fail()
 		}
 	}

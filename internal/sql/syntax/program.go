@@ -118,7 +118,8 @@ func (p *parser) conditions() sqltext.Tokens {
 		if p.accept("sqlstate") {
 			p.accept("value")
 		}
-		if p.accept("not"); !p.atEnd() {
+		p.accept("not")
+		if !p.atEnd() {
 			p.at++
 		}
 	}

@@ -27,7 +27,8 @@ func (p *parser) operands(position Position) (last *QueryBlock) {
 	parent, outer := p.block, p.position
 	defer func() { p.block, p.position = parent, outer }()
 	for {
-		if p.block = parent; p.is("(") {
+		p.block = parent
+		if p.is("(") {
 			p.inParentheses(func() { last = p.operands(position) })
 		} else {
 			last = p.queryBlock(position)
@@ -36,7 +37,8 @@ func (p *parser) operands(position Position) (last *QueryBlock) {
 			return nil
 		}
 		p.block = last
-		if p.clauses(); !p.accept("union", "except", "intersect") {
+		p.clauses()
+		if !p.accept("union", "except", "intersect") {
 			return last
 		}
 		p.accept("all", "distinct")
@@ -83,7 +85,8 @@ func (p *parser) beginBlock(position Position, modifiers ...string) *QueryBlock 
 func (p *parser) clauses() {
 	p.position = InExpression
 	for b := p.block; ; {
-		switch start := p.at; {
+		start := p.at
+		switch {
 		case p.accept("from"):
 			p.from()
 		case p.accept("where"):
@@ -167,7 +170,8 @@ func (p *parser) from() {
 	if !p.accept("dual") {
 		p.joins()
 	}
-	if b.From = p.since(start); b.Joined > maxJoined {
+	b.From = p.since(start)
+	if b.Joined > maxJoined {
 		p.fail()
 	}
 }
@@ -212,7 +216,8 @@ func (p *parser) tableReference() bool {
 		return true
 	case p.is("("):
 		p.inParentheses(func() { p.query(InFrom) })
-		if p.alias(); p.is("(") {
+		p.alias()
+		if p.is("(") {
 			p.inParentheses(nil)
 		}
 	case p.is("json_table") && p.tokens.Is(p.at+1, "("):

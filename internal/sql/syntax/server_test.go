@@ -19,7 +19,10 @@ import (
 // alternative, <x> is a symbol, {x|y} a choice, $t a table that is read, $u and $v are the tables of a
 // write, and $a is a new alias. Each table has one row, and every condition is true.
 var grammar = map[string][]string{
-	"statement": {"<query> {|FOR UPDATE|LOCK IN SHARE MODE|FOR SHARE SKIP LOCKED}", "<write>", "<write>", "DO <value> , <value>", "SET @x = <value> , @from := <value>"},
+	"statement": {
+		"<query> {|FOR UPDATE|LOCK IN SHARE MODE|FOR SHARE SKIP LOCKED}", "<write>", "<write>",
+		"DO <value> , <value>", "SET @x = <value> , @from := <value>",
+	},
 	"write": {
 		"INSERT {|LOW_PRIORITY} {|IGNORE} {|INTO} $u {|( id , a )} {VALUES|VALUE} ( 2 , <value> ) {|, ( 3 , <value> )}",
 		"INSERT INTO $u {VALUES ( 1 , <value> )|SET id = 1 , a = <value>} {|AS n|AS n ( x , y )} ON DUPLICATE KEY UPDATE a = <value> , id = 1",
@@ -126,7 +129,8 @@ func TestOutlinesOfGeneratedStatementsAgreeWithServer(t *testing.T) {
 		schema = cmp.Or(schema, outlinetest.Schema)
 		for _, event := range []string{"insert", "update", "delete"} {
 			if i < len(writtenTables) {
-				exec(fmt.Sprintf("CREATE TRIGGER %s.%s%d BEFORE %[2]s ON %[4]s FOR EACH ROW SET @log = CONCAT(@log, '%[2]s %[1]s.%[5]s,')", schema, event, i, name, table))
+				exec(fmt.Sprintf("CREATE TRIGGER %s.%s%d BEFORE %[2]s ON %[4]s FOR EACH ROW SET @log = CONCAT(@log, '%[2]s %[1]s.%[5]s,')",
+					schema, event, i, name, table))
 			}
 		}
 	}
@@ -157,7 +161,8 @@ func TestOutlinesOfGeneratedStatementsAgreeWithServer(t *testing.T) {
 			}
 		}
 	}
-	if t.Logf("%d accepted, %d compared, %d unmatched", o.Accepted, o.Compared, unmatched); o.Accepted < count*9/10 || unmatched > count/200 {
+	t.Logf("%d accepted, %d compared, %d unmatched", o.Accepted, o.Compared, unmatched)
+	if o.Accepted < count*9/10 || unmatched > count/200 {
 		t.Errorf("of %d statements, the server has accepted %d, and %d writes have changed nothing", count, o.Accepted, unmatched)
 	}
 }

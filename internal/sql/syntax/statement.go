@@ -67,7 +67,8 @@ func (p *parser) simpleStatement() {
 
 func (p *parser) queryOrChange() {
 	defer p.leaveScope(p.enterScope())
-	if start := p.at; p.is("with") {
+	start := p.at
+	if p.is("with") {
 		p.withClause()
 		p.current.With = p.since(start)
 	}
@@ -138,7 +139,8 @@ func (p *parser) other() {
 	t := p.tokens
 	switch keyword := t.SkipAny(p.at+1, "local", "no_write_to_binlog"); {
 	case p.is("lock", "check", "checksum", "flush") && t.Is(keyword, "table", "tables"):
-		if p.at = keyword + 1; !p.atEnd() && !p.is("with") {
+		p.at = keyword + 1
+		if !p.atEnd() && !p.is("with") {
 			p.tableList(Refers)
 		}
 		p.skipTo()
@@ -180,7 +182,8 @@ func (p *parser) assignments(stops stop) (list []Assignment) {
 		if len(a.Target) == 0 {
 			p.fail()
 		}
-		if list = append(list, a); !p.accept(",") {
+		list = append(list, a)
+		if !p.accept(",") {
 			return list
 		}
 	}

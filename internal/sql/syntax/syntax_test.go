@@ -38,8 +38,10 @@ func describe(b *strings.Builder, indent string, s *syntax.Statement) {
 	}
 	flag := func(set bool, text string) string { return map[bool]string{true: text}[set] }
 	clause := func(name string, t sqltext.Tokens) string { return flag(len(t) > 0, name+"["+t.Join()+"]") }
-	kinds := strings.Fields("other query insert replace update delete load call do set use show explain definition block conditional loop handler declare return jump")
-	line(kinds[s.Kind], s.Label, flag(s.Unknown, "UNKNOWN"), flag(s.Ignore, "ignore"), clause("with", s.With), clause("columns", s.Columns), clause("source", s.Source))
+	kinds := strings.Fields("other query insert replace update delete load call do set use show explain " +
+		"definition block conditional loop handler declare return jump")
+	line(kinds[s.Kind], s.Label, flag(s.Unknown, "UNKNOWN"), flag(s.Ignore, "ignore"),
+		clause("with", s.With), clause("columns", s.Columns), clause("source", s.Source))
 	indent += "  "
 	for _, t := range s.Tables {
 		var roles []string
@@ -52,7 +54,8 @@ func describe(b *strings.Builder, indent string, s *syntax.Statement) {
 		line("calls", c.Schema+"."+c.Name.Name, clause("", c.Arguments))
 	}
 	for _, q := range s.Blocks {
-		line(strings.Fields("outermost in-with in-list in-from in-expression")[q.Position], flag(q == s.Main, "main"), clause("", q.Verb), clause("list", q.List),
+		line(strings.Fields("outermost in-with in-list in-from in-expression")[q.Position], flag(q == s.Main, "main"),
+			clause("", q.Verb), clause("list", q.List),
 			clause("from", q.From), clause("where", q.Where), clause("order", q.Order), clause("limit", q.Limit), clause("into", q.Into),
 			clause("locks", slices.Concat(q.Locks...)))
 	}

@@ -11,12 +11,14 @@ import (
 // insert reads an INSERT or a REPLACE.
 func (p *parser) insert() {
 	s, role := p.current, Inserts
-	if s.Kind = Insert; p.is("replace") {
+	s.Kind = Insert
+	if p.is("replace") {
 		s.Kind, role = Replace, Inserts|Deletes
 	}
 	p.at = p.tokens.SkipAny(p.at+1, "low_priority", "high_priority", "delayed")
 	s.Ignore = p.accept("ignore")
-	if p.accept("into"); !p.table(role) {
+	p.accept("into")
+	if !p.table(role) {
 		return
 	}
 	s.Tables[0].Hinted = p.partitions()
@@ -91,7 +93,8 @@ func (s *Statement) joinedIn(b *QueryBlock) (indexes []int) {
 // called returns those of the given tables that a name can mean.
 func (s *Statement) called(indexes []int, n Name) (found []int) {
 	for _, exact := range []bool{true, false} {
-		if found = slices.DeleteFunc(slices.Clone(indexes), func(i int) bool { return !s.Tables[i].isCalled(n, exact) }); len(found) > 0 {
+		found = slices.DeleteFunc(slices.Clone(indexes), func(i int) bool { return !s.Tables[i].isCalled(n, exact) })
+		if len(found) > 0 {
 			break
 		}
 	}
@@ -118,7 +121,8 @@ func (p *parser) endChange(b *QueryBlock) []int {
 
 func (p *parser) update() {
 	s, b := p.current, p.beginChange(Update)
-	if p.from(); p.expect("set") {
+	p.from()
+	if p.expect("set") {
 		s.Assignments = p.assignments(atComma | atClause)
 	}
 	joined := p.endChange(b)
@@ -215,7 +219,8 @@ func (p *parser) load() {
 		return
 	}
 	for p.skipTo("set") {
-		if p.at++; !p.tokens.Is(p.at-2, "character", "char") {
+		p.at++
+		if !p.tokens.Is(p.at-2, "character", "char") {
 			s.Assignments = p.assignments(atComma)
 		}
 	}
