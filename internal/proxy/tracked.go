@@ -10,6 +10,7 @@ import (
 	"github.com/phxsql/phxsql/internal/proxy/protocol"
 	"github.com/phxsql/phxsql/internal/proxy/state"
 	"github.com/phxsql/phxsql/internal/proxy/statement"
+	"github.com/phxsql/phxsql/internal/sql/syntax"
 )
 
 // This file has the stages that connect a command with the session's tracked state; see package state.
@@ -34,7 +35,7 @@ var errTooDeep = failure(wire.CodeUnknown, stateGeneral,
 
 // limitNesting refuses a text that is nested too deeply.
 func (d *dispatcher) limitNesting() result {
-	if d.command.Analysis.TooDeep {
+	if hasText(d.payload[0]) && len(d.payload) > syntax.MaxDepth && syntax.TooDeep(d.textOf(d.payload), d.command.Mode) {
 		return refuse(new(errTooDeep))
 	}
 	return next()

@@ -8,7 +8,6 @@ import (
 	"github.com/phxsql/phxsql/internal/sql/builtin"
 	"github.com/phxsql/phxsql/internal/sql/charset"
 	"github.com/phxsql/phxsql/internal/sql/sqltext"
-	"github.com/phxsql/phxsql/internal/sql/syntax"
 )
 
 const (
@@ -44,7 +43,6 @@ func (a *Analysis) Analyze(text string, mode sqltext.Mode, multi bool) {
 		certain, syntaxChanged = end, syntaxChanged || (multi && s.current.changesSyntax())
 	}
 	a.Names = s.names
-	a.TooDeep = s.deepest > syntax.MaxDepth
 	if s.unsure || (syntaxChanged && tokensUncertain(text[certain:], mode)) {
 		rest := Statement{Kind: Compound}
 		rest.Effects, a.Names = assumeAll(text[certain:], a.Names)
@@ -159,20 +157,10 @@ type scanner struct {
 	into            bool // the last user variable was in an INTO list
 	locks           int  // number of calls of locking functions, such as GET_LOCK
 	variableEnd     int  // the offset after the last user variable
-	depth, deepest  int  // of parentheses
 	unsure          bool
 }
 
-func (s *scanner) advance() {
-	s.previous, s.token = s.token, s.lexer.Next()
-	switch s.token.Text {
-	case "(":
-		s.depth++
-		s.deepest = max(s.deepest, s.depth)
-	case ")":
-		s.depth--
-	}
-}
+func (s *scanner) advance() { s.previous, s.token = s.token, s.lexer.Next() }
 
 func (s *scanner) atEnd() bool { return s.token.Kind == sqltext.End || s.token.Text == ";" }
 
@@ -187,6 +175,7 @@ func (s *scanner) statement(multi bool) {
 	s.into = false
 	s.locks = 0
 	count := 0
+	depth := 0
 	inTables := s.current.Kind == Update
 	for ; !s.atEnd(); s.advance() {
 		s.inspect()
@@ -195,7 +184,11 @@ func (s *scanner) statement(multi bool) {
 		case !inTables:
 		case t.Is(",", "join", "straight_join"):
 			s.current.Joins, inTables = true, false
-		case s.depth == 0 && t.Is("set", "where", "order", "select"):
+		case t.Is("("):
+			depth++
+		case t.Is(")"):
+			depth--
+		case depth == 0 && t.Is("set", "where", "order", "select"):
 			inTables = false
 		}
 	}

@@ -195,8 +195,6 @@ type Analysis struct {
 	Effects Effects
 	// Names are the words and identifiers in the text, followed by pseudo-names for the triggers that it may fire.
 	Names []Name
-	// TooDeep is set if parentheses are nested beyond syntax.MaxDepth.
-	TooDeep bool
 }
 
 // Unknown describes a text that cannot be analyzed. It must not be changed.

@@ -1,12 +1,31 @@
 package syntax
 
 import (
+	"strings"
+
 	"github.com/phxsql/phxsql/internal/sql/sqltext"
 )
 
 // MaxDepth limits the nesting of parentheses, and that of compound statements. A statement that is
 // nested more deeply is Unknown.
 const MaxDepth = 2000
+
+// TooDeep reports whether a text has more than MaxDepth levels of parentheses. It does not allocate.
+func TooDeep(text string, mode sqltext.Mode) bool {
+	if strings.Count(text, "(") <= MaxDepth {
+		return false
+	}
+	lexer, depth := sqltext.NewLexer(text, mode), 0
+	for t := lexer.Next(); t.Kind != sqltext.End && depth <= MaxDepth; t = lexer.Next() {
+		switch t.Text {
+		case "(":
+			depth++
+		case ")":
+			depth = max(depth-1, 0)
+		}
+	}
+	return depth > MaxDepth
+}
 
 // Parse returns the outline of the first statement in the tokens. If there is none, the result is
 // an Unknown statement without tokens.

@@ -138,6 +138,10 @@ func TestNestingIsLimited(t *testing.T) {
 			if got := syntax.ParseText(nest(shape, depth)+suffix, sqltext.Mode{}).Unknown; got != unknown {
 				t.Errorf("%q, %d deep: Unknown is %v", shape, depth, got)
 			}
+			want := unknown && strings.Contains(shape[1], "(")
+			if got := syntax.TooDeep(nest(shape, depth)+" '((('", sqltext.Mode{}); got != want {
+				t.Errorf("%q, %d deep: TooDeep is %v", shape, depth, got)
+			}
 		}
 	}
 }
