@@ -1,7 +1,6 @@
 package proxy
 
 import (
-	"bytes"
 	"strconv"
 
 	"github.com/phxsql/phxsql/internal/mysql/wire"
@@ -14,7 +13,7 @@ import (
 
 // mentionsKill is a cheap test of whether a command may be a KILL.
 func mentionsKill(payload []byte) bool {
-	return len(payload) > 0 && (payload[0] == wire.ComKill || (payload[0] == wire.ComQuery && bytes.Contains(bytes.ToLower(payload), []byte("kill"))))
+	return len(payload) > 0 && (payload[0] == wire.ComKill || (payload[0] == wire.ComQuery && containsFold(payload, "kill")))
 }
 
 // killWithoutServer is the stage that executes such a KILL. Any other KILL waits for a server.

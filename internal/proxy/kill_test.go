@@ -392,3 +392,15 @@ func TestAllFormsOfKillFindMigratedSession(t *testing.T) {
 func (m testMembers) At(addr string) uint64 {
 	return uint64(slices.IndexFunc(m.all, func(n *node) bool { return n.rw == addr }) + 1)
 }
+
+func TestProcessListIsRecognizedInAnyCase(t *testing.T) {
+	for text, want := range map[string][2]bool{
+		"SHOW ProcessList": {true, false}, "show processlist": {true, false}, "SELECT Connection_Id()": {false, true}, "SELECT process, list": {},
+	} {
+		var k killRecord
+		k.commandArrived([]byte(text), 0, true)
+		if got := [2]bool{k.listed, k.knowsID}; got != want {
+			t.Errorf("%s: listed and knowsID are %v", text, got)
+		}
+	}
+}

@@ -68,9 +68,20 @@ func (k *killRecord) commandArrived(packet []byte, now time.Duration, hasServer 
 		k.queries, k.connections = 0, 0
 	}
 	if len(packet) <= maxListingLength {
-		k.listed = k.listed || bytes.Contains(packet, []byte("rocesslist")) || bytes.Contains(packet, []byte("ROCESSLIST"))
-		k.knowsID = k.knowsID || bytes.Contains(packet, []byte("onnection_id(")) || bytes.Contains(packet, []byte("ONNECTION_ID("))
+		k.listed = k.listed || containsFold(packet, "processlist")
+		k.knowsID = k.knowsID || containsFold(packet, "connection_id(")
 	}
+}
+
+// containsFold reports whether a text contains a word in any case. The word must begin with a
+// lowercase letter. It runs for every command, and therefore does not copy the text.
+func containsFold(text []byte, word string) bool {
+	for i := 0; i+len(word) <= len(text); i++ {
+		if text[i]|0x20 == word[0] && bytes.EqualFold(text[i:i+len(word)], []byte(word)) {
+			return true
+		}
+	}
+	return false
 }
 
 // isRecent reports whether an announcement could still take effect at the given time, or has come after it.
