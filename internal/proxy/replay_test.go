@@ -293,6 +293,7 @@ func TestDoubtfulTransactionIsRolledBack(t *testing.T) {
 		{state.ReplayDiffers, "INSERT INTO composite () VALUES ()", "DO 0"},
 		{state.ReplayStatement, "INSERT INTO stamped (id) VALUES (1)", "DO 0"},
 		{state.ReplayStatement, "UPDATE r SET at = SYSDATE(6)", "DO 0"},
+		{state.ReplayStatement, "UPDATE r SET at = NOW() - INTERVAL LENGTH(ExtractValue('<a>x</a>', '/a[$@i]')) DAY", "DO 0"},
 		{state.ReplayStatement, "UPDATE r SET n = @@server_id", "DO 0"},
 		{state.ReplayStatement, "UPDATE r SET n = @@SESSION.pseudo_thread_id", "DO 0"},
 		{state.ReplayStatement, "SET @n = 1, @`n ` = 2", "DO 0"},

@@ -122,7 +122,7 @@ func (p *progress) write(certain bool) bounds {
 // changesRows reports whether a statement has certainly changed a row if it has succeeded. REPLACE and an upsert can
 // count a row that stays the same.
 func changesRows(s *statement.Part, o *syntax.Statement) bool {
-	if insert := statement.ParsePlainInsert(o.Tokens); insert != nil && insert.Rows() > 0 {
+	if insert := statement.PlainInsertOf(o); insert != nil && insert.Rows() > 0 {
 		return true
 	}
 	return s.Changed && !o.Unknown && o.Tokens.Is(0, "insert", "update", "delete") && o.OnDuplicate == nil

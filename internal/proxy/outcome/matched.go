@@ -17,7 +17,7 @@ func (r *Rows) allMatchesChanged(update *syntax.QueryBlock) bool {
 	}
 	allowed := allowedValues{}
 	for _, e := range update.Equalities() {
-		allowed[e.Column[len(e.Column)-1].Lower()] = e.Values
+		allowed[e.Name()] = e.Values
 	}
 	return slices.ContainsFunc(r.Table.Keys, func(key map[string]string) bool { return r.exhausts(key, allowed) })
 }

@@ -2,6 +2,7 @@ package statement
 
 import (
 	"slices"
+	"strings"
 
 	"github.com/phxsql/phxsql/internal/sql/builtin"
 	"github.com/phxsql/phxsql/internal/sql/ddl"
@@ -209,18 +210,17 @@ func searchesText(s *syntax.Statement) bool {
 	return slices.ContainsFunc(s.Branches, func(b syntax.Branch) bool { return findKeyword(b.Condition, "match") >= 0 })
 }
 
-// IgnoresErrors reports whether a DML statement may have the modifier IGNORE.
-func IgnoresErrors(t sqltext.Tokens) bool {
-	s := syntax.Parse(t)
-	return s.Ignore || s.Unknown
-}
-
 // IsUncertain reports whether a text can have another effect although the session and all replicated tables are
 // the same. Random values do not count.
 func IsUncertain(s sqltext.Tokens) bool {
+	var called builtin.Traits
 	for i, t := range s {
+		if s.Is(i+1, "(") && t.IsName() {
+			called |= builtin.Lookup(t.Value(), builtin.Newest)
+		}
 		switch {
-		case s.Is(i+1, "(") && t.IsName() && builtin.Lookup(t.Value(), builtin.Newest).Has(builtin.Local),
+		case called.Has(builtin.Local),
+			called.Has(builtin.ReadsVariables) && t.Kind == sqltext.String && strings.Contains(t.Text, "$@"), // a user variable in XPath
 			s.Is(i+1, ".") && t.IsName() && IsSystemSchema(t.Value()),
 			t.Is("@@") && !s.Is(i+1, "identity", "last_insert_id"),
 			t.Is("into") && s.Is(i+1, "outfile", "dumpfile"),

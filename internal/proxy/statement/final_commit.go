@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"github.com/phxsql/phxsql/internal/sql/sqltext"
+	"github.com/phxsql/phxsql/internal/sql/syntax"
 )
 
 // FinalCommit is the last statement of a procedure that commits nowhere else, and returns neither rows nor parameters.
@@ -13,68 +14,57 @@ type FinalCommit struct {
 	Mode sqltext.Mode
 }
 
-var characteristicWords = []string{
-	"comment", "language", "sql", "not", "deterministic", "contains", "no", "reads", "modifies", "data", "security", "definer", "invoker",
-}
-
-// finalCommitOf accepts a procedure that is one DML statement or one transaction. The tokens begin with its parameters.
-func finalCommitOf(t sqltext.Tokens) string {
-	if slices.ContainsFunc(listAt(t, 0), func(parameter sqltext.Tokens) bool { return parameter.Is(0, "out", "inout") }) {
+// finalCommitOf accepts a procedure that is one DML statement or one transaction.
+func finalCommitOf(procedure *syntax.Statement) string {
+	isOutput := func(parameter sqltext.Tokens) bool { return parameter.Is(0, "out", "inout") }
+	if procedure.Unknown || slices.ContainsFunc(listAt(procedure.Tokens, procedure.DDL.Next), isOutput) {
 		return ""
 	}
-	body := t.From(t.SkipParentheses(0))
-	for body.Is(0, characteristicWords...) || body.At(0).Kind == sqltext.String {
+	body := statementsOf(procedure.Body())
+	for len(body) > 0 && isHarmlessDeclaration(body[0]) {
 		body = body[1:]
 	}
-	parts := body.From(body.Skip(0, "begin")).Parts()
-	if body.Is(0, "begin") && len(parts) > 0 {
-		parts = skipDeclarations(parts[:len(parts)-1])
-	}
-	switch last := len(parts) - 1; {
-	case last == 0 && beginsWrite(parts[0], 0),
-		last > 0 && parts[0].Match(0, "start", "transaction") && parts[last].Is(0, "commit") && !slices.ContainsFunc(parts[1:last], mayCommitOrReturn):
-		return parts[last].Join()
+	switch last := len(body) - 1; {
+	case last == 0 && isPlainWrite(body[0]),
+		last > 0 && body[0].Begins("start", "transaction") && body[last].Begins("commit") && !slices.ContainsFunc(body[1:last], mayCommitOrReturn):
+		return body[last].Text()
 	}
 	return ""
 }
 
-// skipDeclarations skips variables whose defaults call no function, and handlers that only roll back and exit.
-func skipDeclarations(parts []sqltext.Tokens) []sqltext.Tokens {
-	for len(parts) > 0 && parts[0].Is(0, "declare") {
-		s := parts[0]
-		handler := s.Skip(0, "declare", "exit", "handler", "for", "sqlexception")
-		switch value := s.Find(0, "default"); {
-		case s.Is(handler, "rollback"), !s.Is(2, "handler") && (value < 0 || s.Find(value, "(") < 0):
-			parts = parts[1:]
-		case s.Match(handler, "begin", "rollback") && len(parts) > 1 && parts[1].Is(0, "end"):
-			parts = parts[2:]
-		case s.Match(handler, "begin", "rollback") && len(parts) > 2 && parts[1].Is(0, "resignal") && parts[2].Is(0, "end"):
-			parts = parts[3:]
-		default:
-			return parts
-		}
+// statementsOf returns the content of a block without a label, or else the statement itself.
+func statementsOf(s *syntax.Statement) []*syntax.Statement {
+	if s.Kind == syntax.Block && s.Label == "" {
+		return s.Branches[0].Body
 	}
-	return parts
+	return []*syntax.Statement{s}
 }
 
-// mayCommitOrReturn reports whether a statement, after any conditions of IF, may end the transaction or send rows.
-func mayCommitOrReturn(s sqltext.Tokens) bool {
-	s = s.From(s.Skip(0, "else"))
-	for s.Is(0, "if", "elseif") && s.Find(0, "then") > 0 {
-		s = s.From(s.Find(0, "then") + 1)
+// isHarmlessDeclaration accepts declarations that call no function, and handlers that only roll back and exit.
+func isHarmlessDeclaration(s *syntax.Statement) bool {
+	if s.Kind != syntax.Handler {
+		return s.Kind == syntax.Declare && len(s.Calls) == 0 && (s.Source != nil || len(s.Blocks) == 0)
 	}
-	switch {
-	case s.Is(0, "set"):
-		return s.Is(1, "password", "default", "resource") || slices.Contains(identifiers(s), NameOf("autocommit"))
-	case s.Is(0, "select"):
-		return s.Find(0, "into") < 0
+	handler := s.Branches[0]
+	body := statementsOf(handler.Body[0])
+	if len(body) == 2 && body[1].Begins("resignal") {
+		body = body[:1]
 	}
-	return !beginsWrite(s, 0) && !s.Is(0, "signal") && !s.Match(0, "end", "if")
+	return s.Begins("declare", "exit", "handler", "for", "sqlexception") && len(handler.Condition) == 1 && len(body) == 1 && body[0].Begins("rollback")
 }
 
-func beginsWrite(s sqltext.Tokens, i int) bool {
-	if s.Is(i-1, ".", "@", "for") {
-		return false
+// mayCommitOrReturn reports whether a statement, or one in its branches, may end the transaction or send rows.
+func mayCommitOrReturn(s *syntax.Statement) bool {
+	switch t := s.Tokens; {
+	case s.Begins("if"):
+		return slices.ContainsFunc(s.Branches, func(b syntax.Branch) bool { return slices.ContainsFunc(b.Body, mayCommitOrReturn) })
+	case s.Kind == syntax.Set:
+		return t.Is(1, "password", "default", "resource") || slices.Contains(identifiers(t), NameOf("autocommit"))
+	case s.Begins("select"):
+		return s.Main.Into == nil
 	}
-	return s.Is(i, "update", "delete") || (s.Is(i, "insert", "replace") && !s.Is(i+1, "("))
+	return !isPlainWrite(s) && !s.Begins("signal")
 }
+
+// isPlainWrite reports whether a statement is a write that begins with its verb.
+func isPlainWrite(s *syntax.Statement) bool { return s.IsWrite() && s.With == nil }

@@ -4,6 +4,7 @@ import (
 	"testing"
 
 	"github.com/phxsql/phxsql/internal/sql/sqltext"
+	"github.com/phxsql/phxsql/internal/sql/syntax"
 )
 
 func TestCommitProvesCompletionOnlyAtEndOfProcedure(t *testing.T) {
@@ -26,7 +27,7 @@ func TestCommitProvesCompletionOnlyAtEndOfProcedure(t *testing.T) {
 		},
 	} {
 		for _, text := range definitions {
-			if got := finalCommitOf(sqltext.Tokenize(text, sqltext.Mode{})); got != want {
+			if got := finalCommitOf(syntax.ParseText("CREATE PROCEDURE p"+text, sqltext.Mode{})); got != want {
 				t.Errorf("%s: got %q, want %q", text, got, want)
 			}
 		}

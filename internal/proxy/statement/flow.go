@@ -155,7 +155,7 @@ func (f *flow) statement(outline *syntax.Statement) {
 		f.known.values |= ReadsRowCount | ReadsFoundRows
 	case s.Is(0, "insert", "replace", "update", "delete"):
 		f.known.values |= ReadsRowCount
-		f.insert(onlyPlainInsertOf(outline))
+		f.insert(PlainInsertOf(outline))
 	case outline.Kind == syntax.Jump:
 		f.leave(outline.Label)
 	case s.Is(0, "return"):

@@ -16,18 +16,13 @@ type PlainInsert struct {
 	rows    [][]sqltext.Tokens // nil if a query supplies the rows
 }
 
-// ParsePlainInsert returns nil for any other statement, such as an upsert or INSERT IGNORE.
-func ParsePlainInsert(t sqltext.Tokens) *PlainInsert { return onlyPlainInsertOf(syntax.Parse(t)) }
-
-func onlyPlainInsertOf(s *syntax.Statement) *PlainInsert {
+// PlainInsertOf returns nil for any other statement, such as an upsert or INSERT IGNORE.
+func PlainInsertOf(s *syntax.Statement) *PlainInsert {
 	if s.Kind != syntax.Insert || s.Ignore || s.OnDuplicate != nil {
 		return nil
 	}
 	return plainInsertOf(s)
 }
-
-// WriteModifiers are the words that can separate the verb of a write from its table.
-var WriteModifiers = []string{"low_priority", "high_priority", "delayed", "quick", "ignore", "into", "from"}
 
 // AsPlainInsert parses an INSERT or REPLACE as if it had no modifiers and no conflict handling. It can return nil.
 func AsPlainInsert(t sqltext.Tokens) *PlainInsert { return plainInsertOf(syntax.Parse(t)) }
@@ -54,12 +49,6 @@ func plainInsertOf(s *syntax.Statement) *PlainInsert {
 		p.columns = append(p.columns, column[0].Lower())
 	}
 	return p
-}
-
-// IsUpsert reports whether a statement may have the clause ON DUPLICATE KEY UPDATE.
-func IsUpsert(t sqltext.Tokens) bool {
-	s := syntax.Parse(t)
-	return s.OnDuplicate != nil || s.Unknown
 }
 
 // Rows returns the number of rows, or 0 if a query supplies them.

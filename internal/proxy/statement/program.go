@@ -67,7 +67,7 @@ func Programs(text string, mode sqltext.Mode) (defined []Program, relevant bool)
 		p.Inputs.Access.Targets = dualityTables(outline)
 	}
 	if d.Kind == ddl.Procedure {
-		p.Inputs.FinalCommit = FinalCommit{finalCommitOf(tokens.From(d.Next)), mode}
+		p.Inputs.FinalCommit = FinalCommit{finalCommitOf(outline), mode}
 	}
 	switch d.Kind {
 	case ddl.Trigger:

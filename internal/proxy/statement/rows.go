@@ -56,11 +56,11 @@ type Bindings struct {
 type conditionReader struct {
 	plainStrings bool
 	parameters   map[int]wire.Parameter // by the offset of the question mark
-	blocks       map[*syntax.QueryBlock][]sqltext.Tokens
+	blocks       map[*syntax.QueryBlock][]syntax.Equality
 }
 
 func newConditionReader(t sqltext.Tokens, b Bindings) *conditionReader {
-	r := &conditionReader{plainStrings: b.PlainStrings, parameters: map[int]wire.Parameter{}, blocks: map[*syntax.QueryBlock][]sqltext.Tokens{}}
+	r := &conditionReader{plainStrings: b.PlainStrings, parameters: map[int]wire.Parameter{}, blocks: map[*syntax.QueryBlock][]syntax.Equality{}}
 	for _, token := range t {
 		if len(b.Parameters) > 0 && token.Is("?") {
 			r.parameters[token.From], b.Parameters = b.Parameters[0], b.Parameters[1:]
@@ -77,7 +77,7 @@ func (r *conditionReader) rowsOf(t *syntax.Table) Rows {
 	}
 	terms, known := r.blocks[t.Block]
 	if !known {
-		terms = conjuncts(t.Block.Where, maxConjunctDepth)
+		terms = t.Block.Equalities()
 		r.blocks[t.Block] = terms
 	}
 	for _, term := range terms {
@@ -88,39 +88,13 @@ func (r *conditionReader) rowsOf(t *syntax.Table) Rows {
 	return rows
 }
 
-// maxConjunctDepth limits the parentheses in which conjuncts searches.
-const maxConjunctDepth = 4
-
-// conjuncts returns expressions that are true whenever a condition is.
-func conjuncts(condition sqltext.Tokens, depth int) (terms []sqltext.Tokens) {
-	// These either bind less tightly than AND, or can enclose an AND of their own.
-	if condition.Find(0, "or", "xor", "||", "|", ":=", "between", "case", "{", ",", "select", "with", "table", "values") >= 0 {
-		return nil
-	}
-	for _, term := range condition.Split("and") {
-		if depth > 0 && len(term) > 2 && term.SkipParentheses(0) == len(term) {
-			terms = append(terms, conjuncts(term[1:len(term)-1], depth-1)...)
-		} else {
-			terms = append(terms, term)
-		}
-	}
-	return terms
-}
-
-// condition reads "column = constant" or "column IN (constants)", if the column can only be the table's.
-func (r *conditionReader) condition(term sqltext.Tokens, t *syntax.Table) (c Condition, ok bool) {
-	operator := term.Find(0, "=", "in")
-	if operator < 0 || !isColumnOf(term[:operator], t) {
+// condition reads a comparison with constants, if the column can only be the table's.
+func (r *conditionReader) condition(term syntax.Equality, t *syntax.Table) (c Condition, ok bool) {
+	if !isColumnOf(term.Column, t) {
 		return c, false
 	}
-	c.Column = term[operator-1].Lower()
-	values := []sqltext.Tokens{term[operator+1:]}
-	if term.Is(operator, "in") {
-		if values = listAt(term, operator+1); values == nil || term.SkipParentheses(operator+1) != len(term) {
-			return c, false
-		}
-	}
-	for _, value := range values {
+	c.Column = term.Name()
+	for _, value := range term.Values {
 		constant, ok := r.constant(value)
 		if !ok {
 			return c, false

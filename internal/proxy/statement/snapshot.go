@@ -49,7 +49,7 @@ func (r *SnapshotReads) dictionary(s *syntax.Statement) {
 	}
 	for block, count := range tables {
 		r.Dictionary = true
-		r.AnySchema = r.AnySchema || block == nil || r.addSelectedSchemas(block.Where) < count
+		r.AnySchema = r.AnySchema || block == nil || r.addSelectedSchemas(block) < count
 	}
 	if slices.ContainsFunc(s.Calls, func(c syntax.Routine) bool { return isDictionarySchema(c.Schema) }) {
 		r.Dictionary, r.AnySchema = true, true
@@ -58,17 +58,14 @@ func (r *SnapshotReads) dictionary(s *syntax.Statement) {
 
 // addSelectedSchemas adds the schemas to which a WHERE clause restricts dictionary tables, and
 // returns the number of such conditions.
-func (r *SnapshotReads) addSelectedSchemas(where sqltext.Tokens) (conditions int) {
-	for _, term := range conjuncts(where, maxConjunctDepth) {
-		if term.Is(1, ".") {
-			term = term.From(2)
-		}
-		switch {
-		case !slices.Contains(schemaColumns, term.At(0).Lower()) || !term.Is(1, "="):
-		case len(term) == 3 && term[2].Kind == sqltext.String:
-			r.Schemas = appendName(r.Schemas, NameOf(term[2].Value()))
+func (r *SnapshotReads) addSelectedSchemas(b *syntax.QueryBlock) (conditions int) {
+	for _, term := range b.Equalities() {
+		switch value := term.Values[0]; {
+		case !slices.Contains(schemaColumns, term.Name()) || len(term.Values) > 1:
+		case len(value) == 1 && value[0].Kind == sqltext.String:
+			r.Schemas = appendName(r.Schemas, NameOf(value[0].Value()))
 			conditions++
-		case len(term) == 5 && term.Is(2, "database", "schema"):
+		case len(value) == 3 && value.Is(0, "database", "schema"):
 			conditions++
 		}
 	}

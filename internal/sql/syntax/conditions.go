@@ -11,6 +11,9 @@ type Equality struct {
 	Values []sqltext.Tokens
 }
 
+// Name returns the lowercase name of the column, without its qualifiers.
+func (e Equality) Name() string { return e.Column[len(e.Column)-1].Lower() }
+
 // Equalities returns terms that hold for every row that the block's WHERE clause selects. It does
 // not find all such terms.
 func (b *QueryBlock) Equalities() []Equality {
