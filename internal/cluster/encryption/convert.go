@@ -19,6 +19,7 @@ import (
 	"github.com/phxsql/phxsql/internal/platform/problem"
 	"github.com/phxsql/phxsql/internal/platform/retry"
 	"github.com/phxsql/phxsql/internal/platform/telemetry"
+	"github.com/phxsql/phxsql/internal/sql/schema"
 	"github.com/phxsql/phxsql/paxos"
 )
 
@@ -120,7 +121,7 @@ func (c *runningCopy) explain(err error) error {
 	case errors.Is(err, sqladmin.ErrNotPreserved):
 		return api.Refused(problem.NotEncrypted, err.Error(),
 			"the table is unchanged; to accept the change, run ALTER TABLE ... ENCRYPTION='Y' in a session with the application's settings")
-	case errors.Is(err, table.ErrNotFound):
+	case errors.Is(err, schema.ErrNotFound):
 		return api.Refused(problem.NotEncrypted, err.Error(), repeat)
 	}
 	if refusal, ok := errors.AsType[*mysql.MySQLError](err); ok {

@@ -153,19 +153,20 @@ func (p plainSet) histograms(ctx context.Context, db table.Queryer) (losses []ap
 	return losses, err
 }
 
+var suspectBody = regexp.MustCompile("(?i)" + suspectWords)
+
 func (p plainSet) programs(ctx context.Context, server *sqladmin.Client) (losses []api.EncryptionLoss, err error) {
 	session, end, err := server.Session(ctx)
 	if err != nil {
 		return nil, err
 	}
 	defer end()
-	ids, err := table.Collect(ctx, session, `SELECT kind, db, name FROM (
-			SELECT LOWER(routine_type) kind, routine_schema db, routine_name name, routine_definition body FROM information_schema.routines
-			UNION ALL SELECT 'trigger', trigger_schema, trigger_name, action_statement FROM information_schema.triggers
-			UNION ALL SELECT 'event', event_schema, event_name, event_definition FROM information_schema.events) p
-		WHERE db NOT IN ('mysql', 'sys') AND LOWER(body) REGEXP '`+suspectWords+`' ORDER BY db, name`,
-		nil, func(id *catalog.ID) []any { return []any{&id.Kind, &id.Schema, &id.Name} })
-	for _, id := range ids {
+	all, err := table.Loader(ctx, session).Programs(ddl.Procedure, ddl.Function, ddl.Trigger, ddl.Event)
+	for _, stored := range all {
+		id := catalog.IDOf(stored)
+		if slices.Contains(catalog.SystemSchemas, id.Schema) || !suspectBody.MatchString(stored.Body) {
+			continue
+		}
 		program, err := catalog.Read(ctx, session, id)
 		if err != nil && !catalog.IsDropped(err) {
 			return nil, err

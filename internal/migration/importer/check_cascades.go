@@ -5,8 +5,9 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/phxsql/phxsql/internal/mysql/catalog"
 	"github.com/phxsql/phxsql/internal/mysql/defects"
+	"github.com/phxsql/phxsql/internal/mysql/table"
+	"github.com/phxsql/phxsql/internal/sql/schema"
 )
 
 // cascades reports the tables that the defects of foreign keys in the cluster's MySQL would affect.
@@ -15,8 +16,8 @@ func (c *checker) cascades(ctx context.Context) error {
 	if c.variables == nil {
 		return nil
 	}
-	keys, err := catalog.ForeignKeys(ctx, c.conn)
-	keys = slices.DeleteFunc(keys, func(k catalog.ForeignKey) bool {
+	keys, err := table.Loader(ctx, c.conn).ForeignKeys()
+	keys = slices.DeleteFunc(keys, func(k schema.ForeignKey) bool {
 		return IsSystemSchema(k.Child.Schema) || !c.source.selects(k.Child.Schema, k.Child.Name)
 	})
 	inventory := defects.Inventory{ForeignKeys: keys}

@@ -11,6 +11,7 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/rewrite"
 	"github.com/phxsql/phxsql/internal/mysql/rowsafety"
 	"github.com/phxsql/phxsql/internal/mysql/table"
+	"github.com/phxsql/phxsql/internal/sql/schema"
 )
 
 // unsupportedEngines are the storage engines that keep their rows outside the table, or store no
@@ -113,8 +114,8 @@ func (c *checker) foreignKeys(ctx context.Context) error {
 	if c.variables["restrict_fk_on_non_standard_key"] == "OFF" {
 		return nil
 	}
-	refs, err := catalog.ForeignKeys(ctx, c.conn)
-	refs = slices.DeleteFunc(refs, func(k catalog.ForeignKey) bool {
+	refs, err := table.Loader(ctx, c.conn).ForeignKeys()
+	refs = slices.DeleteFunc(refs, func(k schema.ForeignKey) bool {
 		return IsSystemSchema(k.Child.Schema) || !c.source.selects(k.Child.Schema, k.Child.Name)
 	})
 	if err != nil || len(refs) == 0 {

@@ -16,6 +16,7 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/wire"
 	"github.com/phxsql/phxsql/internal/platform/display"
 	"github.com/phxsql/phxsql/internal/platform/rowdata"
+	"github.com/phxsql/phxsql/internal/sql/schema"
 )
 
 // View is a pair of consistent snapshots that contain the same transactions; it is not an SQL view.
@@ -239,7 +240,7 @@ func (c *Comparison) compareNextChunk(ctx context.Context, v View, current catal
 	case errors.Is(err, table.ErrNoChunkKey):
 		c.skip(Skip{Why: err.Error(), Permanent: true})
 		return 0, nil
-	case errors.Is(err, table.ErrNotFound):
+	case errors.Is(err, schema.ErrNotFound):
 		c.nextTable()
 		return 0, nil
 	case err != nil:

@@ -14,6 +14,7 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/catalog"
 	"github.com/phxsql/phxsql/internal/mysql/rowevent"
 	"github.com/phxsql/phxsql/internal/mysql/table"
+	"github.com/phxsql/phxsql/internal/sql/schema"
 )
 
 // ComputedColumnHint is the remedy for a stored generated column whose values the cluster cannot
@@ -81,7 +82,7 @@ func otherWeekModes(source, replica table.Definition) []table.Column {
 // can lack rows.
 func (r Recopier) Copy(ctx context.Context, name table.Name) (res Recopied, err error) {
 	copied, err := table.Describe(ctx, r.Replica, name)
-	if errors.Is(err, table.ErrNotFound) {
+	if errors.Is(err, schema.ErrNotFound) {
 		return Recopied{Equal: true}, nil // the table was dropped or renamed
 	} else if err != nil {
 		return res, err

@@ -16,6 +16,7 @@ import (
 
 	"github.com/phxsql/phxsql/internal/mysql/reconnect"
 	"github.com/phxsql/phxsql/internal/mysql/table"
+	"github.com/phxsql/phxsql/internal/sql/schema"
 )
 
 // batchBytes is the approximate size of a transaction that writes copied rows. A larger row is
@@ -45,7 +46,7 @@ type sourceTable struct {
 // has no columns.
 func describe(ctx context.Context, s table.Session, name table.Name) (*sourceTable, error) {
 	d, err := table.Describe(ctx, s, name)
-	if errors.Is(err, table.ErrNotFound) {
+	if errors.Is(err, schema.ErrNotFound) {
 		err = nil
 	}
 	return &sourceTable{Table: name, definition: d}, err

@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"strings"
 
-	"github.com/phxsql/phxsql/internal/mysql/catalog"
 	"github.com/phxsql/phxsql/internal/mysql/table"
 )
 
@@ -40,7 +39,7 @@ func (n *node) foreignKeysAfter(ctx context.Context, r *stream) (foreignKeys, er
 	if err := own.QueryRowContext(ctx, "SELECT @@lower_case_table_names <> 0").Scan(&keys.fold); err != nil {
 		return keys, fmt.Errorf("read lower_case_table_names: %w", err)
 	}
-	all, err := catalog.ForeignKeys(ctx, own)
+	all, err := table.Loader(ctx, own).ForeignKeys()
 	for _, k := range all {
 		parent := keys.name(k.Parent.Schema, k.Parent.Name)
 		keys.children[parent] = append(keys.children[parent], keys.name(k.Child.Schema, k.Child.Name))

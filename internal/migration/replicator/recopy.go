@@ -160,7 +160,7 @@ func (n *node) markStale(ctx context.Context, tables []table.Name) (marked bool,
 	var computed []table.Name
 	for _, name := range tables {
 		d, err := table.Describe(ctx, local, name)
-		if err != nil && !errors.Is(err, table.ErrNotFound) {
+		if err != nil && !errors.Is(err, schema.ErrNotFound) {
 			return false, err
 		}
 		if err == nil && (importer.ComputesValues(d) || slices.ContainsFunc(st.Computed, sameName(name))) {

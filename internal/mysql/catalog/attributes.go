@@ -2,7 +2,6 @@ package catalog
 
 import (
 	"context"
-	"database/sql"
 	"fmt"
 	"math"
 	"strconv"
@@ -122,49 +121,4 @@ func Events(ctx context.Context, q table.Queryer, scope Scope) ([]EventStatus, e
 		return nil, fmt.Errorf("list events: %w", err)
 	}
 	return all, nil
-}
-
-// ForeignKey is a foreign key constraint.
-type ForeignKey struct {
-	Name                        string
-	Child, Parent               table.Name
-	ChildColumns, ParentColumns []string
-	// OnDelete and OnUpdate are the referential actions. They are empty if the account may not see them.
-	OnDelete, OnUpdate string
-}
-
-// ForeignKeys lists the foreign keys of all tables. It reads two information_schema tables
-// separately, and joins them in Go. In MySQL 5.7, an SQL join of these tables could use no index,
-// and would ignore the letter case of names.
-func ForeignKeys(ctx context.Context, q table.Queryer) (keys []ForeignKey, err error) {
-	position := map[[3]string]int{} // by schema, table and constraint
-	const columns = `SELECT constraint_name, table_schema, table_name, column_name,
-		referenced_table_schema, referenced_table_name, referenced_column_name
-		FROM information_schema.key_column_usage WHERE referenced_table_name IS NOT NULL ORDER BY 2, 3, 1, ordinal_position`
-	err = table.Each(ctx, q, columns, nil, func(rows *sql.Rows) error {
-		var k ForeignKey
-		var child, parent string
-		err := rows.Scan(&k.Name, &k.Child.Schema, &k.Child.Name, &child, &k.Parent.Schema, &k.Parent.Name, &parent)
-		id := [3]string{k.Child.Schema, k.Child.Name, k.Name}
-		if _, known := position[id]; !known {
-			position[id], keys = len(keys), append(keys, k)
-		}
-		key := &keys[position[id]]
-		key.ChildColumns, key.ParentColumns = append(key.ChildColumns, child), append(key.ParentColumns, parent)
-		return err
-	})
-	var actions [][]string
-	if err == nil && len(keys) > 0 {
-		actions, err = table.Strings(ctx, q,
-			"SELECT constraint_schema, table_name, constraint_name, delete_rule, update_rule FROM information_schema.referential_constraints")
-	}
-	if err != nil {
-		return nil, fmt.Errorf("list foreign keys: %w", err)
-	}
-	for _, row := range actions {
-		if i, known := position[[3]string(row)]; known {
-			keys[i].OnDelete, keys[i].OnUpdate = row[3], row[4]
-		}
-	}
-	return keys, nil
 }

@@ -15,6 +15,7 @@ import (
 	"strings"
 
 	"github.com/phxsql/phxsql/internal/mysql/table"
+	"github.com/phxsql/phxsql/internal/sql/schema"
 	"github.com/phxsql/phxsql/internal/sql/sqltext"
 )
 
@@ -40,6 +41,9 @@ type ID struct {
 	Kind         Kind
 	Schema, Name string
 }
+
+// IDOf returns the ID of a stored program or view.
+func IDOf(p schema.Program) ID { return ID{Kind(p.Kind), p.Name.Schema, p.Name.Name} }
 
 // String returns the kind and the qualified name.
 func (id ID) String() string {

@@ -10,6 +10,7 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/rewrite"
 	"github.com/phxsql/phxsql/internal/mysql/table"
 	"github.com/phxsql/phxsql/internal/mysql/wire"
+	"github.com/phxsql/phxsql/internal/sql/schema"
 	"github.com/phxsql/phxsql/internal/sql/sqltext"
 	"github.com/phxsql/phxsql/internal/sql/syntax"
 )
@@ -31,7 +32,7 @@ var ErrHidden = errors.New("the account lacks the privilege to read its definiti
 
 // IsDropped reports whether an error means that an object, or its schema, no longer exists.
 func IsDropped(err error) bool {
-	return errors.Is(err, table.ErrNotFound) ||
+	return errors.Is(err, schema.ErrNotFound) ||
 		wire.HasCode(err, wire.CodeUnknownDatabase, wire.CodeNoSuchTable, wire.CodeNoSuchRoutine, wire.CodeNoSuchTrigger, wire.CodeNoSuchEvent)
 }
 

@@ -3,20 +3,12 @@ package defects
 import (
 	"slices"
 
-	"github.com/phxsql/phxsql/internal/mysql/catalog"
 	"github.com/phxsql/phxsql/internal/mysql/table"
+	"github.com/phxsql/phxsql/internal/sql/schema"
 )
 
-// changesChildren reports whether a referential action changes rows. The action is empty if the
-// account may not see it; that counts as a change.
-func changesChildren(action string) bool { return action != "RESTRICT" && action != "NO ACTION" }
-
-func cascades(k catalog.ForeignKey) bool {
-	return changesChildren(k.OnDelete) || changesChildren(k.OnUpdate)
-}
-
 // parents returns the parent tables of the foreign keys that match.
-func (in *Inventory) parents(match func(catalog.ForeignKey) bool) (names []string) {
+func (in *Inventory) parents(match func(schema.ForeignKey) bool) (names []string) {
 	for _, k := range in.ForeignKeys {
 		if match(k) {
 			names = append(names, k.Parent.String())
@@ -25,14 +17,14 @@ func (in *Inventory) parents(match func(catalog.ForeignKey) bool) (names []strin
 	return names
 }
 
-func cascadingParents(in *Inventory, _ Target) []string { return in.parents(cascades) }
+func cascadingParents(in *Inventory, _ Target) []string { return in.parents(schema.ForeignKey.Acts) }
 
 func updatingParents(in *Inventory, _ Target) []string {
-	return in.parents(func(k catalog.ForeignKey) bool { return changesChildren(k.OnUpdate) })
+	return in.parents(func(k schema.ForeignKey) bool { return k.OnUpdate.Acts() })
 }
 
 func deletingParents(in *Inventory, _ Target) []string {
-	return in.parents(func(k catalog.ForeignKey) bool { return changesChildren(k.OnDelete) })
+	return in.parents(func(k schema.ForeignKey) bool { return k.OnDelete.Acts() })
 }
 
 // chainedParents returns the tables from which a cascade reaches another parent table.
@@ -41,14 +33,14 @@ func chainedParents(in *Inventory, _ Target) []string {
 	for _, k := range in.ForeignKeys {
 		isParent[k.Parent] = true
 	}
-	return in.parents(func(k catalog.ForeignKey) bool { return cascades(k) && isParent[k.Child] })
+	return in.parents(func(k schema.ForeignKey) bool { return k.Acts() && isParent[k.Child] })
 }
 
 // cascadeCycles returns the tables that are on a cycle of ON DELETE CASCADE foreign keys.
 func cascadeCycles(in *Inventory, _ Target) (names []string) {
 	children := map[table.Name][]table.Name{}
 	for _, k := range in.ForeignKeys {
-		if k.OnDelete == "CASCADE" || k.OnDelete == "" {
+		if k.OnDelete == schema.Cascade || k.OnDelete == "" {
 			children[k.Parent] = append(children[k.Parent], k.Child)
 		}
 	}

@@ -9,6 +9,7 @@ import (
 
 	"github.com/phxsql/phxsql/internal/mysql/catalog"
 	"github.com/phxsql/phxsql/internal/mysql/table"
+	"github.com/phxsql/phxsql/internal/sql/schema"
 	"github.com/phxsql/phxsql/internal/sql/sqltext"
 )
 
@@ -17,7 +18,7 @@ type Inventory struct {
 	// Release is the release of the server that has them.
 	Release     string
 	Objects     []catalog.Object
-	ForeignKeys []catalog.ForeignKey
+	ForeignKeys []schema.ForeignKey
 	Accounts    []Account
 }
 
@@ -99,7 +100,7 @@ func ReadInventory(ctx context.Context, s table.Session) (*Inventory, error) {
 	if in.Accounts, err = readAccounts(ctx, s); err != nil {
 		return nil, err
 	}
-	if in.ForeignKeys, err = catalog.ForeignKeys(ctx, s); err != nil {
+	if in.ForeignKeys, err = table.Loader(ctx, s).ForeignKeys(); err != nil {
 		return nil, err
 	}
 	in.Objects, err = readObjects(ctx, s)

@@ -9,8 +9,8 @@ import (
 
 	"github.com/phxsql/phxsql/internal/harness/mysqltest"
 	"github.com/phxsql/phxsql/internal/harness/testenv"
-	"github.com/phxsql/phxsql/internal/mysql/catalog"
 	"github.com/phxsql/phxsql/internal/mysql/table"
+	"github.com/phxsql/phxsql/internal/sql/schema"
 	"github.com/phxsql/phxsql/internal/sql/sqltext"
 )
 
@@ -29,8 +29,8 @@ func TestForeignKeyDefectsAreFoundUnlessAvoided(t *testing.T) {
 		{"a", "b", "CASCADE", "RESTRICT"}, {"b", "a", "", ""}, {"staff", "staff", "SET NULL", "NO ACTION"},
 		{"country", "post", "RESTRICT", "NO ACTION"}, {"tag", "label", "RESTRICT", "CASCADE"},
 	} {
-		in.ForeignKeys = append(in.ForeignKeys, catalog.ForeignKey{
-			Parent: table.Name{Schema: "s", Name: k[0]}, Child: table.Name{Schema: "s", Name: k[1]}, OnDelete: k[2], OnUpdate: k[3],
+		in.ForeignKeys = append(in.ForeignKeys, schema.ForeignKey{
+			Parent: table.Name{Schema: "s", Name: k[0]}, Child: table.Name{Schema: "s", Name: k[1]}, OnDelete: schema.Rule(k[2]), OnUpdate: schema.Rule(k[3]),
 		})
 	}
 	off := map[string]string{NativeForeignKeys: "OFF"}

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/phxsql/phxsql/internal/sql/schema"
 	"github.com/phxsql/phxsql/internal/sql/sqltext"
 	"github.com/phxsql/phxsql/internal/sql/syntax"
 )
@@ -21,7 +22,7 @@ const anyColumn = ""
 
 // change is a possible modification of a table's rows.
 type change struct {
-	table  name
+	table  schema.Name
 	event  string
 	column string // the updated column in lowercase, for an update
 }
@@ -29,8 +30,8 @@ type change struct {
 // body summarizes the possible effects of a stored program's statements.
 type body struct {
 	changes  []change
-	calls    []name   // called routines (see name.ofRoutine), including built-in functions
-	assigned []string // the columns of NEW that a trigger assigns
+	calls    []schema.Name // called routines (see ofRoutine), including built-in functions
+	assigned []string      // the columns of NEW that a trigger assigns
 }
 
 // readBody summarizes the body of a stored program, as the data dictionary shows it.
@@ -47,7 +48,7 @@ func bodyOf(s *syntax.Statement, schema string) *body {
 	}
 	b := &body{changes: changesOf(s.MayChange(), schema)}
 	for call := range s.MayCall() {
-		b.calls = append(b.calls, qualified(call.Name, schema).ofRoutine())
+		b.calls = append(b.calls, ofRoutine(qualified(call.Name, schema)))
 	}
 	for nested := range s.All() {
 		for _, a := range nested.Assignments {
@@ -98,11 +99,11 @@ func distinct[T comparable](list []T) (first []T) {
 }
 
 // qualified gives an unqualified name the given schema.
-func qualified(n syntax.Name, schema string) name { return name{cmp.Or(n.Schema, schema), n.Name} }
-
-func (n name) lower() name { return name{strings.ToLower(n.schema), strings.ToLower(n.name)} }
+func qualified(n syntax.Name, in string) schema.Name {
+	return schema.Name{Schema: cmp.Or(n.Schema, in), Name: n.Name}
+}
 
 // ofRoutine normalizes the name of a routine, so that all spellings of that name compare equal.
-func (n name) ofRoutine() name {
-	return name{strings.ToLower(n.schema), sqltext.FoldRoutineName(n.name)}
+func ofRoutine(n schema.Name) schema.Name {
+	return schema.Name{Schema: strings.ToLower(n.Schema), Name: sqltext.FoldRoutineName(n.Name)}
 }

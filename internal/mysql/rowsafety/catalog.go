@@ -4,7 +4,10 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/phxsql/phxsql/internal/sql/ddl"
+	"github.com/phxsql/phxsql/internal/sql/schema"
 	"github.com/phxsql/phxsql/internal/sql/sqltext"
+	"github.com/phxsql/phxsql/internal/sql/syntax"
 )
 
 // catalog holds the part of the data dictionary that is needed to determine which rows a trigger
@@ -17,66 +20,58 @@ type catalog struct {
 
 	triggers    []trigger
 	routines    map[routine]*body
-	views       map[name]view
-	foreignKeys []foreignKey      // only foreign keys with CASCADE or SET NULL
-	primaryKeys map[name][]string // loaded on demand; empty for a table without a primary key
-	err         error             // error of the first failed query
+	views       map[schema.Name]view
+	foreignKeys []schema.ForeignKey
+	primaryKeys map[schema.Name][]string // loaded on demand; empty for a table without a primary key
+	err         error                    // error of the first failed query
 }
 
 type trigger struct {
-	name, table name
+	name, table schema.Name
 	before      bool
 	event       string
 	body        *body
 }
 
 type routine struct {
-	name name // see name.ofRoutine
+	name schema.Name // see ofRoutine
 	kind string
 }
 
-// foreignKey describes a foreign key. Its column names and actions are in lowercase.
-type foreignKey struct {
-	name                string
-	child, parent       name
-	columns, referenced []string
-	onUpdate, onDelete  string
-}
-
-const (
-	cascade = "cascade"
-	setNull = "set null"
-)
-
-func (c *catalog) list(rest string, expressions ...string) (rows [][]string) {
+// list runs a query for schema.Loader. After the first failure, it returns no rows. The callers can
+// therefore ignore the loader's errors, and check c.err at the end.
+func (c *catalog) list(rest string, expressions ...string) (rows [][]string, _ error) {
 	if c.err == nil {
 		rows, c.err = c.session.list(rest, expressions...)
 	}
-	return rows
+	return rows, c.err
 }
+
+func (c *catalog) loader() schema.Loader { return c.list }
 
 // table returns a table's name as the data dictionary stores it: in lowercase if
 // lower_case_table_names is set.
-func (c *catalog) table(n name) name {
+func (c *catalog) table(n schema.Name) schema.Name {
 	if c.foldsNames {
-		return n.lower()
+		return n.Folded()
 	}
 	return n
 }
 
-func storedBody(text, sqlMode, schema string) *body {
-	return readBody(sqltext.Tokenize(text, sqltext.Mode{}.WithSQLMode(sqlMode)), schema)
+func storedBody(p schema.Program) *body {
+	return readBody(sqltext.Tokenize(p.Body, sqltext.Mode{}.WithSQLMode(p.SQLMode)), p.Name.Schema)
 }
 
 func (c *catalog) loadTriggers() {
-	for _, r := range c.list("FROM information_schema.TRIGGERS WHERE TRIGGER_SCHEMA <> 'sys'",
-		"TRIGGER_SCHEMA", "TRIGGER_NAME", "EVENT_OBJECT_TABLE", "ACTION_TIMING", "EVENT_MANIPULATION", "ACTION_STATEMENT", "SQL_MODE") {
-		c.triggers = append(c.triggers, trigger{name{r[0], r[1]}, name{r[0], r[2]}, r[3] == "BEFORE", strings.ToLower(r[4]), storedBody(r[5], r[6], r[0])})
+	triggers, _ := c.loader().Programs(ddl.Trigger)
+	for _, p := range triggers {
+		c.triggers = append(c.triggers, trigger{p.Name, p.Table, p.Before, p.Event, storedBody(p)})
 	}
 }
 
 func (c *catalog) loadSettings() {
-	for _, r := range c.list("", "0 /*!90600 + 1 - @@GLOBAL.innodb_native_foreign_keys */", "@@lower_case_table_names", "0 /*!90000 + 1 */") {
+	rows, _ := c.list("", "0 /*!90600 + 1 - @@GLOBAL.innodb_native_foreign_keys */", "@@lower_case_table_names", "0 /*!90000 + 1 */")
+	for _, r := range rows {
 		c.logsCascades = r[0] != "0"
 		c.foldsNames = r[1] != "0"
 		c.inlineKeys = r[2] != "0"
@@ -87,50 +82,40 @@ func (c *catalog) loadSettings() {
 // (see loadTriggers) or primary keys, which are read on demand.
 func (c *catalog) load() {
 	c.loadSettings()
-	c.loadViews()
-	c.routines, c.primaryKeys = map[routine]*body{}, map[name][]string{}
-	for _, r := range c.list("FROM information_schema.ROUTINES WHERE ROUTINE_SCHEMA <> 'sys'",
-		"ROUTINE_SCHEMA", "ROUTINE_NAME", "ROUTINE_TYPE", "ROUTINE_DEFINITION", "SQL_MODE") {
-		c.routines[routine{name{r[0], r[1]}.ofRoutine(), strings.ToLower(r[2])}] = storedBody(r[3], r[4], r[0])
-	}
-	byName := map[name]*foreignKey{}
-	for _, r := range c.list(
-		"FROM information_schema.REFERENTIAL_CONSTRAINTS WHERE UPDATE_RULE IN ('CASCADE', 'SET NULL') OR DELETE_RULE IN ('CASCADE', 'SET NULL')",
-		"CONSTRAINT_SCHEMA", "CONSTRAINT_NAME", "TABLE_NAME", "UNIQUE_CONSTRAINT_SCHEMA", "REFERENCED_TABLE_NAME", "LOWER(UPDATE_RULE)", "LOWER(DELETE_RULE)") {
-		c.foreignKeys = append(c.foreignKeys, foreignKey{name: r[1], child: name{r[0], r[2]}, parent: name{r[3], r[4]}, onUpdate: r[5], onDelete: r[6]})
-	}
-	if len(c.foreignKeys) == 0 {
-		return
-	}
-	for i, k := range c.foreignKeys {
-		byName[name{k.child.schema, k.name}] = &c.foreignKeys[i]
-	}
-	for _, r := range c.list("FROM information_schema.KEY_COLUMN_USAGE WHERE REFERENCED_TABLE_NAME IS NOT NULL",
-		"CONSTRAINT_SCHEMA", "CONSTRAINT_NAME", "COLUMN_NAME", "REFERENCED_COLUMN_NAME") {
-		if k := byName[name{r[0], r[1]}]; k != nil {
-			k.columns, k.referenced = append(k.columns, strings.ToLower(r[2])), append(k.referenced, strings.ToLower(r[3]))
+	c.routines, c.views = map[routine]*body{}, map[schema.Name]view{}
+	c.primaryKeys = map[schema.Name][]string{}
+	programs, _ := c.loader().Programs(ddl.Procedure, ddl.Function, ddl.View)
+	for _, p := range programs {
+		if p.Kind != ddl.View {
+			c.routines[routine{ofRoutine(p.Name), string(p.Kind)}] = storedBody(p)
+		} else if p.Updatable {
+			c.views[p.Name] = viewOf(syntax.ParseText(p.Body, c.session.Mode), p.Name.Schema)
 		}
+	}
+	if acting, _ := c.loader().ActingReferences(); len(acting) > 0 {
+		c.foreignKeys, _ = c.loader().ForeignKeys()
+		c.foreignKeys = slices.DeleteFunc(c.foreignKeys, func(k schema.ForeignKey) bool { return !k.Acts() })
 	}
 }
 
-func (c *catalog) primaryKey(table name) []string {
+// primaryKey returns the columns, in lowercase, by which followers find the rows of a table.
+func (c *catalog) primaryKey(table schema.Name) []string {
 	key, ok := c.primaryKeys[table]
-	if ok || c.err != nil {
+	if ok {
 		return key
 	}
-	var columns []column
-	columns, c.err = c.session.columns(table)
-	for _, col := range columns {
-		if col.key {
-			key = append(key, col.name)
+	columns, _ := c.loader().Columns(table) // a table that does not exist yet has no key
+	for _, column := range columns {
+		if column.Identifies {
+			key = append(key, strings.ToLower(column.Name))
 		}
 	}
 	c.primaryKeys[table] = key
 	return key
 }
 
-func (c *catalog) dropTable(table name) {
+func (c *catalog) dropTable(table schema.Name) {
 	c.triggers = slices.DeleteFunc(c.triggers, func(t trigger) bool { return t.table == table })
-	c.foreignKeys = slices.DeleteFunc(c.foreignKeys, func(k foreignKey) bool { return k.child == table })
+	c.foreignKeys = slices.DeleteFunc(c.foreignKeys, func(k schema.ForeignKey) bool { return k.Child == table })
 	c.primaryKeys[table] = nil
 }

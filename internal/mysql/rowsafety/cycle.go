@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"github.com/phxsql/phxsql/internal/sql/ddl"
+	"github.com/phxsql/phxsql/internal/sql/schema"
 	"github.com/phxsql/phxsql/internal/sql/syntax"
 )
 
@@ -52,7 +53,7 @@ func (t trigger) runsEarly() bool { return t.before && t.event != inserts }
 // fired the trigger.
 type cycle struct {
 	trigger trigger
-	parent  name
+	parent  schema.Name
 	// corrected is set if followers can apply the changes, because package rowevent corrects the
 	// events for them.
 	corrected bool
@@ -145,13 +146,13 @@ func (w *walk) cascade(ch change) {
 	}
 	w.cascaded[ch] = true
 	for _, k := range w.catalog.foreignKeys {
-		if k.parent != ch.table {
+		if k.Parent != ch.table {
 			continue
 		}
-		for _, effect := range k.effects(ch) {
+		for _, effect := range effectsOf(k, ch) {
 			if effect.table == w.start.table && (w.found == nil || w.found.corrected) {
 				if replicates := w.replicates(effect); !replicates || effect.event == w.start.event {
-					w.found = &cycle{w.start, k.parent, replicates}
+					w.found = &cycle{w.start, k.Parent, replicates}
 				}
 			}
 			w.cascade(effect)
@@ -159,27 +160,28 @@ func (w *walk) cascade(ch change) {
 	}
 }
 
-// effects returns the changes that the foreign key makes in the child table when the parent table
+// effectsOf returns the changes that a foreign key makes in the child table when the parent table
 // is changed.
-func (k foreignKey) effects(ch change) (effects []change) {
+func effectsOf(k schema.ForeignKey, ch change) (effects []change) {
 	if ch.event == updates && ch.column == anyColumn {
-		for _, column := range k.referenced {
+		for _, column := range k.ParentColumns {
 			if column != anyColumn {
-				effects = append(effects, k.effects(change{ch.table, updates, column})...)
+				effects = append(effects, effectsOf(k, change{ch.table, updates, strings.ToLower(column)})...)
 			}
 		}
 		return effects
 	}
-	at := slices.Index(k.referenced, ch.column)
-	rekeyed := ch.event == updates && at >= 0 && at < len(k.columns)
+	child := k.Child
+	at := slices.IndexFunc(k.ParentColumns, func(column string) bool { return strings.ToLower(column) == ch.column })
+	rekeyed := ch.event == updates && at >= 0 && at < len(k.ChildColumns)
 	switch {
-	case ch.event == deletes && k.onDelete == cascade:
-		return []change{{k.child, deletes, ""}}
-	case rekeyed && k.onUpdate == cascade:
-		return []change{{k.child, updates, k.columns[at]}}
-	case ch.event == deletes && k.onDelete == setNull, rekeyed && k.onUpdate == setNull:
-		for _, column := range k.columns {
-			effects = append(effects, change{k.child, updates, column})
+	case ch.event == deletes && k.OnDelete == schema.Cascade:
+		return []change{{child, deletes, ""}}
+	case rekeyed && k.OnUpdate == schema.Cascade:
+		return []change{{child, updates, strings.ToLower(k.ChildColumns[at])}}
+	case ch.event == deletes && k.OnDelete == schema.SetNull, rekeyed && k.OnUpdate == schema.SetNull:
+		for _, column := range k.ChildColumns {
+			effects = append(effects, change{child, updates, strings.ToLower(column)})
 		}
 	}
 	return effects

@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"github.com/phxsql/phxsql/internal/sql/ddl"
+	"github.com/phxsql/phxsql/internal/sql/schema"
 	"github.com/phxsql/phxsql/internal/sql/sqltext"
 	"github.com/phxsql/phxsql/internal/sql/syntax"
 )
@@ -40,26 +41,28 @@ func (c *catalog) apply(s *syntax.Statement) {
 	if d == nil {
 		return
 	}
-	nameOf := func(n ddl.Name) name { return name{cmp.Or(n.Schema, c.session.Schema), n.Name} }
+	nameOf := func(n ddl.Name) schema.Name {
+		return schema.Name{Schema: cmp.Or(n.Schema, c.session.Schema), Name: n.Name}
+	}
 	n := nameOf(d.Object())
 	switch {
 	case d.Unknown: // the statement is invalid, or irrelevant to the catalog
 	case d.Kind == ddl.Trigger:
-		n.schema = c.table(n).schema
+		n.Schema = c.table(n).Schema
 		named := func(t trigger) bool { return t.name == n }
 		if d.Verb != ddl.Create {
 			c.triggers = slices.DeleteFunc(c.triggers, named)
 		} else if !slices.ContainsFunc(c.triggers, named) {
 			table := c.table(nameOf(d.On))
-			n.schema = table.schema
-			c.triggers = append(c.triggers, trigger{n, table, s.Tokens.Is(d.Next, "before"), s.Tokens.At(d.Next + 1).Lower(), bodyOf(s.Body(), n.schema)})
+			n.Schema = table.Schema
+			c.triggers = append(c.triggers, trigger{n, table, s.Tokens.Is(d.Next, "before"), s.Tokens.At(d.Next + 1).Lower(), bodyOf(s.Body(), n.Schema)})
 		}
 	case d.Kind == ddl.Procedure, d.Kind == ddl.Function:
-		r := (routine{n.ofRoutine(), string(d.Kind)})
+		r := (routine{ofRoutine(n), string(d.Kind)})
 		if d.Verb == ddl.Drop {
 			delete(c.routines, r)
 		} else if d.Verb == ddl.Create && c.routines[r] == nil {
-			c.routines[r] = bodyOf(s.Body(), n.schema)
+			c.routines[r] = bodyOf(s.Body(), n.Schema)
 		}
 	case d.Is(ddl.Drop, ddl.View):
 		for _, dropped := range d.Objects {
@@ -81,14 +84,14 @@ func (c *catalog) apply(s *syntax.Statement) {
 }
 
 // alterTable applies the clauses of ALTER TABLE, or the definitions of CREATE TABLE.
-func (c *catalog) alterTable(table name, clauses []ddl.Clause) {
+func (c *catalog) alterTable(table schema.Name, clauses []ddl.Clause) {
 	for _, clause := range clauses { // apply all drops before any additions, as the server does
 		switch clause.Op {
 		case ddl.DropPrimaryKey:
 			c.primaryKeys[table] = nil
 		case ddl.DropForeignKey, ddl.DropConstraint:
-			c.foreignKeys = slices.DeleteFunc(c.foreignKeys, func(k foreignKey) bool {
-				return k.child == table && strings.EqualFold(k.name, clause.Name)
+			c.foreignKeys = slices.DeleteFunc(c.foreignKeys, func(k schema.ForeignKey) bool {
+				return k.Child == table && strings.EqualFold(k.Name, clause.Name)
 			})
 		default:
 		}
@@ -109,33 +112,21 @@ func (c *catalog) alterTable(table name, clauses []ddl.Clause) {
 }
 
 // addForeignKey adds a foreign key to the catalog, given the tokens after REFERENCES.
-func (c *catalog) addForeignKey(child name, columns []string, s sqltext.Tokens) {
-	schema, table, next := s.QualifiedName(0)
-	parent := name{cmp.Or(schema, child.schema), table}
-	k := foreignKey{child: child, parent: c.table(parent), columns: columns, referenced: columnList(s, next)}
-	if k.referenced == nil {
-		k.referenced = c.primaryKey(k.parent)
+func (c *catalog) addForeignKey(child schema.Name, columns []string, s sqltext.Tokens) {
+	k := schema.ParseReference(child, columns, s)
+	parent := c.table(k.Parent)
+	k.Parent = parent
+	if k.ParentColumns == nil {
+		k.ParentColumns = c.primaryKey(parent)
 	}
-	action := func(event string) string {
-		switch at := s.Find(next, event); {
-		case at >= 0 && s.Is(at+1, "cascade"):
-			return cascade
-		case at >= 0 && s.Match(at+1, "set", "null"):
-			return setNull
-		}
-		return ""
-	}
-	k.onUpdate, k.onDelete = action(updates), action(deletes)
 	c.foreignKeys = append(c.foreignKeys, k)
 }
 
 // columnList returns the names in the parentheses at i, in lowercase.
-func columnList(s sqltext.Tokens, i int) (columns []string) {
-	if !s.Is(i, "(") {
-		return nil
-	}
-	for _, part := range s[i+1 : s.SkipParentheses(i)].Split(",") {
-		columns = append(columns, strings.ToLower(part.At(0).Value()))
+func columnList(s sqltext.Tokens, i int) []string {
+	columns := schema.ColumnList(s, i)
+	for n := range columns {
+		columns[n] = strings.ToLower(columns[n])
 	}
 	return columns
 }

@@ -6,6 +6,7 @@ import (
 
 	"github.com/phxsql/phxsql/internal/mysql/wire"
 	"github.com/phxsql/phxsql/internal/sql/ddl"
+	"github.com/phxsql/phxsql/internal/sql/schema"
 	"github.com/phxsql/phxsql/internal/sql/syntax"
 )
 
@@ -21,9 +22,9 @@ func (s Session) CheckJoins(statements ...*syntax.Statement) (reason string, err
 		if len(tables) < 2 {
 			continue
 		}
-		c := &catalog{session: s, primaryKeys: map[name][]string{}, views: map[name]view{}}
+		c := &catalog{session: s, primaryKeys: map[schema.Name][]string{}, views: map[schema.Name]view{}}
 		c.loadSettings()
-		loaded := map[name]bool{}
+		loaded := map[schema.Name]bool{}
 		for _, t := range tables {
 			c.loadAncestors(c.table(qualified(t.Name, s.Schema)), loaded, statement.Unknown)
 		}
@@ -31,9 +32,9 @@ func (s Session) CheckJoins(statements ...*syntax.Statement) (reason string, err
 			return "", c.err
 		}
 		changes := changesOf(tables, s.Schema)
-		var targets []name
+		var targets []schema.Name
 		for _, changed := range c.throughViews(changes) {
-			if slices.ContainsFunc(c.foreignKeys, func(k foreignKey) bool { return k.child == changed.table }) {
+			if slices.ContainsFunc(c.foreignKeys, func(k schema.ForeignKey) bool { return k.Child == changed.table }) {
 				targets = append(targets, changed.table)
 			}
 		}
@@ -54,7 +55,7 @@ func (s Session) CheckJoins(statements ...*syntax.Statement) (reason string, err
 // loadAncestors reads the keys of a table, and of all parent tables whose changes cascade to it.
 // For a view, it reads the query, and does the same for the tables of that.
 // If guessed is set, the name need not be that of a table.
-func (c *catalog) loadAncestors(table name, loaded map[name]bool, guessed bool) {
+func (c *catalog) loadAncestors(table schema.Name, loaded map[schema.Name]bool, guessed bool) {
 	if loaded[table] || c.err != nil {
 		return
 	}
@@ -76,8 +77,8 @@ func (c *catalog) loadAncestors(table name, loaded map[name]bool, guessed bool) 
 	known := len(c.foreignKeys)
 	c.alterTable(table, definition.DDL.Clauses)
 	for _, k := range slices.Clone(c.foreignKeys[known:]) {
-		if k.onUpdate != "" || k.onDelete != "" {
-			c.loadAncestors(k.parent, loaded, false)
+		if k.Acts() {
+			c.loadAncestors(k.Parent, loaded, false)
 		}
 	}
 }

@@ -17,7 +17,7 @@ func (s Session) NeedLoggedCascades(selected func(schema, trigger string) bool) 
 	logged := c.cycles()
 	c.logsCascades = false
 	for _, native := range c.cycles() {
-		if t := native.trigger.name; selected(t.schema, t.name) && !slices.ContainsFunc(logged, native.within) {
+		if t := native.trigger.name; selected(t.Schema, t.Name) && !slices.ContainsFunc(logged, native.within) {
 			reasons = append(reasons, native.String())
 		}
 	}

@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"github.com/phxsql/phxsql/internal/mysql/rewrite"
+	"github.com/phxsql/phxsql/internal/sql/schema"
 	"github.com/phxsql/phxsql/internal/sql/sqltext"
 	"github.com/phxsql/phxsql/internal/sql/syntax"
 )
@@ -24,15 +25,16 @@ func FuzzChecks(f *testing.F) {
 	add("CREATE VIEW v (a, b) AS (SELECT x AS y, p.z w FROM p JOIN v); RENAME TABLE v TO w, c TO d; ALTER TABLE d RENAME p; DROP VIEW w")
 	add("WITH w AS (SELECT 1) DELETE d FROM d, w WHERE JSON_TYPE(j->'$[0]') = 'DOUBLE'")
 	s := Session{Schema: "s", Query: func(text string) ([][]string, error) {
-		if strings.Contains(text, "TRIGGERS") {
-			return [][]string{{"s", "h", "c", "BEFORE", "UPDATE", "DELETE FROM p", ""}}, nil
+		if strings.Contains(text, "triggers") {
+			return [][]string{{"s", "h", "DELETE FROM p", "", "c", "UPDATE", "BEFORE"}}, nil
 		}
 		return nil, nil
 	}}
 	f.Fuzz(func(_ *testing.T, text string) {
 		_, _ = s.CheckDefinitions(outlines(text)...)
 		_ = Summarize(sqltext.Tokenize(text, s.Mode))
-		_ = KeylessWithJSON(sqltext.Tokenize(text, s.Mode))
+		parsed, _ := schema.ParseTable(schema.Name{}, sqltext.Tokenize(text, s.Mode))
+		_ = KeylessWithJSON(parsed)
 		_, _ = s.CheckJoins(outlines(text)...)
 		_, _ = s.CheckSystemSchema(outlines(text)...)
 	})

@@ -1,9 +1,9 @@
 package rowsafety
 
 import (
-	"fmt"
 	"strings"
 
+	"github.com/phxsql/phxsql/internal/sql/schema"
 	"github.com/phxsql/phxsql/internal/sql/sqltext"
 	"github.com/phxsql/phxsql/internal/sql/syntax"
 )
@@ -35,11 +35,6 @@ type PreparedText struct {
 // UnknownPart stands for an unknown part of a PreparedText.
 const UnknownPart = "phxsql_unknown"
 
-// name identifies a table, a trigger or a routine.
-type name struct{ schema, name string }
-
-func (n name) String() string { return n.schema + "." + n.name }
-
 // This package runs its queries in the client's session, whose settings must not abort them or
 // truncate their results. selectClause overrides max_execution_time and sql_big_selects, and
 // noLimit overrides sql_select_limit.
@@ -59,28 +54,10 @@ func (s Session) list(rest string, expressions ...string) ([][]string, error) {
 	return s.Query(selectClause + strings.Join(columns, ", ") + " " + rest + noLimit)
 }
 
-// column describes a table column. The key field is set for columns of the primary key, or of a
-// unique key on NOT NULL columns that acts as the primary key.
-type column struct {
-	name string
-	key  bool
-}
-
-func (s Session) columns(table name) ([]column, error) {
-	rows, err := s.list(fmt.Sprintf("FROM information_schema.COLUMNS WHERE TABLE_SCHEMA = _utf8mb4 X'%x' AND TABLE_NAME = _utf8mb4 X'%x'",
-		table.schema, table.name),
-		"COLUMN_NAME", "COLUMN_KEY")
-	columns := make([]column, len(rows))
-	for i, r := range rows {
-		columns[i] = column{name: strings.ToLower(r[0]), key: r[1] == "PRI"}
-	}
-	return columns, err
-}
-
 // definition returns the output of SHOW CREATE TABLE for a table or view. Unlike a query of
 // information_schema, that statement neither begins a transaction nor makes one take its snapshot.
-func (s Session) definition(table name) (*syntax.Statement, error) {
-	rows, err := s.Query("SHOW CREATE TABLE " + s.Mode.Name(table.schema) + "." + s.Mode.Name(table.name))
+func (s Session) definition(table schema.Name) (*syntax.Statement, error) {
+	rows, err := s.Query("SHOW CREATE TABLE " + s.Mode.Name(table.Schema) + "." + s.Mode.Name(table.Name))
 	if len(rows) != 1 || len(rows[0]) < 2 {
 		return nil, err
 	}

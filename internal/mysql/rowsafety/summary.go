@@ -29,11 +29,11 @@ func Summarize(tokens sqltext.Tokens) (summary Summary) {
 		changed = s.MayChange()
 	}
 	for _, c := range changesOf(changed, "") {
-		summary.Changes = append(summary.Changes, Change{table.Name{Schema: c.table.schema, Name: c.table.name}, c.event})
+		summary.Changes = append(summary.Changes, Change{c.table, c.event})
 	}
 	for call := range s.MayCall() {
-		n := qualified(call.Name, "").ofRoutine()
-		summary.Calls = append(summary.Calls, table.Name{Schema: n.schema, Name: n.name})
+		n := ofRoutine(qualified(call.Name, ""))
+		summary.Calls = append(summary.Calls, n)
 	}
 	summary.Changes, summary.Calls = distinct(summary.Changes), distinct(summary.Calls)
 	summary.Joins = len(changed) > 1

@@ -2,6 +2,7 @@ package rowsafety
 
 import (
 	"cmp"
+	"errors"
 	"slices"
 	"strings"
 
@@ -9,6 +10,7 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/wire"
 	"github.com/phxsql/phxsql/internal/sql/builtin"
 	"github.com/phxsql/phxsql/internal/sql/ddl"
+	"github.com/phxsql/phxsql/internal/sql/schema"
 	"github.com/phxsql/phxsql/internal/sql/sqltext"
 	"github.com/phxsql/phxsql/internal/sql/syntax"
 )
@@ -18,7 +20,7 @@ import (
 // or view that can change that schema. It also refuses a GRANT of a dynamic privilege that clients
 // cannot have.
 func (s Session) CheckSystemSchema(statements ...*syntax.Statement) (refusal *wire.Error, err error) {
-	f := systemFinder{session: s, columns: map[name][]column{}}
+	f := systemFinder{session: s, columns: map[schema.Name][]schema.Column{}}
 	f.sequence(statements, s.Schema)
 	if f.withheld != "" {
 		return f.withheld.Refusal(), f.err
@@ -41,7 +43,7 @@ type systemFinder struct {
 	session  Session
 	changes  []systemschema.Change
 	withheld systemschema.Privilege // a granted privilege that clients cannot have
-	columns  map[name][]column
+	columns  map[schema.Name][]schema.Column
 	dynamic  bool  // a PREPARE has been found
 	quoting  int   // the number of literals that enclose the current statement
 	err      error // the error of the last query that failed
@@ -55,16 +57,16 @@ func (f *systemFinder) foldsNames() bool {
 }
 
 // sequence examines the statements that a client has sent.
-func (f *systemFinder) sequence(statements []*syntax.Statement, schema string) {
+func (f *systemFinder) sequence(statements []*syntax.Statement, defaultSchema string) {
 	for _, s := range statements {
-		schema = s.SchemaAfter(schema)
+		defaultSchema = s.SchemaAfter(defaultSchema)
 		if p, _ := s.Preparation(); p.Variable != "" {
-			f.prepared(schema)
+			f.prepared(defaultSchema)
 		}
-		f.statement(s, schema)
-		own := schema
+		f.statement(s, defaultSchema)
+		own := defaultSchema
 		if body := s.Body(); body != nil && s.DDL != nil {
-			own = cmp.Or(s.DDL.Object().Schema, schema)
+			own = cmp.Or(s.DDL.Object().Schema, defaultSchema)
 			for nested := range body.All() {
 				f.statement(nested, own)
 			}
@@ -81,7 +83,7 @@ func (f *systemFinder) sequence(statements []*syntax.Statement, schema string) {
 }
 
 // prepared examines the text of the next statement PREPARE ... FROM @variable.
-func (f *systemFinder) prepared(schema string) {
+func (f *systemFinder) prepared(defaultSchema string) {
 	if len(f.session.Prepared) == 0 {
 		return
 	}
@@ -93,15 +95,15 @@ func (f *systemFinder) prepared(schema string) {
 	if p.Approximate {
 		// An unknown part can be a qualified name, so it counts only if the text itself names the schema.
 		inSchema := systemFinder{session: f.session, columns: f.columns}
-		inSchema.statement(s, schema)
+		inSchema.statement(s, defaultSchema)
 		if slices.ContainsFunc(inSchema.changes, func(c systemschema.Change) bool { return strings.Contains(c.Table, UnknownPart) }) {
-			schema = ""
+			defaultSchema = ""
 		}
-		if slices.ContainsFunc(s.GlobalGrants(schema), func(name string) bool { return strings.Contains(strings.ToLower(name), UnknownPart) }) {
+		if slices.ContainsFunc(s.GlobalGrants(defaultSchema), func(name string) bool { return strings.Contains(strings.ToLower(name), UnknownPart) }) {
 			return
 		}
 	}
-	f.dynamicSQL(s, schema)
+	f.dynamicSQL(s, defaultSchema)
 }
 
 // literals checks each string literal as a statement, because dynamic SQL might execute it. It passes no
@@ -114,18 +116,18 @@ func (f *systemFinder) literals(s *syntax.Statement) {
 }
 
 // quoted examines the statement in a string literal.
-func (f *systemFinder) quoted(text, schema string) {
+func (f *systemFinder) quoted(text, defaultSchema string) {
 	if f.quoting == maxQuoting {
 		f.changes = append(f.changes, systemschema.Change{Command: "PREPARE", Schema: systemschema.Name, Hint: "quote dynamic SQL less deeply"})
 		return
 	}
 	f.quoting++
-	f.dynamicSQL(syntax.ParseText(text, f.session.Mode), schema)
+	f.dynamicSQL(syntax.ParseText(text, f.session.Mode), defaultSchema)
 	f.quoting--
 }
 
-func (f *systemFinder) dynamicSQL(s *syntax.Statement, schema string) {
-	f.statement(s, schema)
+func (f *systemFinder) dynamicSQL(s *syntax.Statement, defaultSchema string) {
+	f.statement(s, defaultSchema)
 	if s.Kind == syntax.Call { // the procedure may execute its arguments in turn
 		f.literals(s)
 	}
@@ -135,50 +137,50 @@ func (f *systemFinder) dynamicSQL(s *syntax.Statement, schema string) {
 // have, grant stores that privilege in f.withheld. There is no need to do so if the statement also
 // grants a forbidden static privilege, such as SUPER, because the server itself then refuses the
 // statement.
-func (f *systemFinder) grant(s *syntax.Statement, schema string) {
-	if all := systemschema.Withheld(s, schema); len(all) > 0 && !slices.ContainsFunc(all, systemschema.Privilege.Static) {
+func (f *systemFinder) grant(s *syntax.Statement, defaultSchema string) {
+	if all := systemschema.Withheld(s, defaultSchema); len(all) > 0 && !slices.ContainsFunc(all, systemschema.Privilege.Static) {
 		f.withheld = all[0]
 	}
 }
 
-func (f *systemFinder) add(command string, table name, hint string) {
-	if strings.EqualFold(table.schema, systemschema.Name) && table.name != "" {
-		f.changes = append(f.changes, systemschema.Change{Command: command, Schema: table.schema, Table: table.name, Hint: hint})
+func (f *systemFinder) add(command string, table schema.Name, hint string) {
+	if strings.EqualFold(table.Schema, systemschema.Name) && table.Name != "" {
+		f.changes = append(f.changes, systemschema.Change{Command: command, Schema: table.Schema, Table: table.Name, Hint: hint})
 	}
 }
 
 // statement examines one statement, but not those that are nested in it.
-func (f *systemFinder) statement(s *syntax.Statement, schema string) {
-	f.rows(s, schema)
-	f.grant(s, schema)
+func (f *systemFinder) statement(s *syntax.Statement, defaultSchema string) {
+	f.rows(s, defaultSchema)
+	f.grant(s, defaultSchema)
 	if p, ok := s.Preparation(); ok {
 		f.dynamic = true
-		f.quoted(p.Text, schema)
+		f.quoted(p.Text, defaultSchema)
 	}
 	for _, verb := range []string{"install", "uninstall"} {
 		switch {
 		case s.Begins(verb, "component"):
-			f.add(strings.ToUpper(verb), name{systemschema.Name, "component"},
+			f.add(strings.ToUpper(verb), schema.Name{Schema: systemschema.Name, Name: "component"},
 				"components other than validate_password are not supported; for an audit log, set access_log.enabled")
 		case s.Begins(verb, "plugin"):
-			f.add(strings.ToUpper(verb), name{systemschema.Name, "plugin"}, "each node loads the plugins in its engine.options.plugin_load_add")
+			f.add(strings.ToUpper(verb), schema.Name{Schema: systemschema.Name, Name: "plugin"}, "each node loads the plugins in its engine.options.plugin_load_add")
 		}
 	}
-	f.changes = append(f.changes, systemschema.Definitions(s, schema)...)
+	f.changes = append(f.changes, systemschema.Definitions(s, defaultSchema)...)
 	switch d := s.DDL; {
 	case d == nil:
 	case d.Is(ddl.Create, ddl.Table) && d.Temporary: // refused, because writes to it would look like writes to a system table
-		f.add("CREATE", name{cmp.Or(d.Object().Schema, schema), d.Object().Name}, "")
+		f.add("CREATE", schema.Name{Schema: cmp.Or(d.Object().Schema, defaultSchema), Name: d.Object().Name}, "")
 	case d.Kind == ddl.View:
-		f.view(s, schema)
+		f.view(s, defaultSchema)
 	}
 }
 
 // rows examines a statement that changes rows.
-func (f *systemFinder) rows(s *syntax.Statement, schema string) {
+func (f *systemFinder) rows(s *syntax.Statement, defaultSchema string) {
 	tables := writtenBy(s)
-	for _, c := range changesOf(tables, schema) {
-		if !strings.EqualFold(c.table.schema, systemschema.Name) {
+	for _, c := range changesOf(tables, defaultSchema) {
+		if !strings.EqualFold(c.table.Schema, systemschema.Name) {
 			continue
 		}
 		// In a multiple-table UPDATE, an unqualified column can belong to any of the tables. Count
@@ -189,20 +191,23 @@ func (f *systemFinder) rows(s *syntax.Statement, schema string) {
 	}
 }
 
-func (f *systemFinder) hasColumn(table name, wanted string) bool {
+func (f *systemFinder) hasColumn(table schema.Name, wanted string) bool {
 	columns, read := f.columns[table]
 	if !read {
 		var err error
-		columns, err = f.session.columns(table)
-		f.columns[table], f.err = columns, cmp.Or(err, f.err)
+		columns, err = schema.Loader(f.session.list).Columns(table)
+		f.columns[table] = columns
+		if err != nil && !errors.Is(err, schema.ErrNotFound) {
+			f.err = err
+		}
 	}
-	return slices.ContainsFunc(columns, func(c column) bool { return c.name == wanted })
+	return slices.ContainsFunc(columns, func(c schema.Column) bool { return strings.ToLower(c.Name) == wanted })
 }
 
 // view examines the definition of a view. If the view would be updatable, clients could write to
 // its tables through it, so each of those tables that is in the mysql schema is recorded as
 // changed. The rules are those of "Updatable and Insertable Views" in the MySQL manual.
-func (f *systemFinder) view(s *syntax.Statement, schema string) {
+func (f *systemFinder) view(s *syntax.Statement, defaultSchema string) {
 	aggregates := func(c syntax.Routine) bool {
 		return c.Block == s.Main && builtin.Lookup(c.Text(), builtin.Oldest).Has(builtin.Aggregate)
 	}
@@ -211,7 +216,7 @@ func (f *systemFinder) view(s *syntax.Statement, schema string) {
 	}
 	for _, t := range s.Tables {
 		if t.Block == s.Main {
-			f.add("CREATE VIEW", qualified(t.Name, schema), "the view would be updatable; define it with ALGORITHM = TEMPTABLE")
+			f.add("CREATE VIEW", qualified(t.Name, defaultSchema), "the view would be updatable; define it with ALGORITHM = TEMPTABLE")
 		}
 	}
 }

@@ -10,7 +10,7 @@ func TestChangesToTheSystemSchemaAreRecognized(t *testing.T) {
 		if strings.Contains(text, "@@lower_case_table_names") {
 			return [][]string{{"0"}}, nil
 		}
-		return [][]string{{"Super_priv", "enum", ""}}, nil
+		return [][]string{{"Super_priv", "enum", "", "NO", "", "enum('N','Y')", "utf8mb3_general_ci", "", "", "9.7.4"}}, nil
 	}}
 	for code, texts := range map[uint16][]string{
 		1142: {

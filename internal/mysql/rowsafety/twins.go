@@ -10,7 +10,7 @@ import (
 
 	"github.com/phxsql/phxsql/internal/mysql/table"
 	"github.com/phxsql/phxsql/internal/sql/builtin"
-	"github.com/phxsql/phxsql/internal/sql/ddl"
+	"github.com/phxsql/phxsql/internal/sql/schema"
 	"github.com/phxsql/phxsql/internal/sql/sqltext"
 )
 
@@ -18,41 +18,27 @@ import (
 // DECIMAL 1.5 and a DOUBLE 1.5, or 1 and 1.0. A replica treats them as equal, and changes whichever
 // it finds first. That is correct only if a statement changes all of them.
 
-// Column describes a column of a table.
-type Column struct {
-	Name          string // in lowercase
-	JSON, Virtual bool
-}
-
-// KeylessWithJSON returns the columns in the output of SHOW CREATE TABLE, if the table has a JSON
-// column and no key. A unique key counts if its columns are NOT NULL.
-func KeylessWithJSON(definition sqltext.Tokens) (columns []Column) {
-	notNull := map[string]bool{}
-	for _, clause := range ddl.Parse(definition).Clauses { // the columns precede the keys
-		d := clause.Definition
-		if clause.Op == ddl.AddColumn {
-			columns = append(columns, Column{Name: strings.ToLower(d.At(0).Value()), JSON: d.Is(1, "json"), Virtual: d.Find(1, "virtual") > 0})
-			notNull[columns[len(columns)-1].Name] = d.Match(d.Find(1, "not"), "not", "null")
-			continue
-		}
-		nullable := slices.ContainsFunc(columnList(d, d.Find(0, "(")), func(part string) bool { return !notNull[part] })
-		if clause.Tokens.Is(0, "primary", "unique") && !nullable {
-			return nil
-		}
+// KeylessWithJSON returns the columns of a table, if it has a JSON column and no key. A unique key
+// counts if its columns are NOT NULL.
+func KeylessWithJSON(t schema.Table) []schema.Column {
+	identifies := func(x schema.Index) bool {
+		return !slices.ContainsFunc(x.Parts, func(p schema.KeyPart) bool { return p.Nullable })
 	}
-	if !slices.ContainsFunc(columns, func(c Column) bool { return c.JSON }) {
+	if slices.ContainsFunc(t.UniqueKeys(), identifies) || !slices.ContainsFunc(t.Columns, isJSON) {
 		return nil
 	}
-	return columns
+	return t.Columns
 }
+
+func isJSON(c schema.Column) bool { return c.DataType == "json" }
 
 // MaySeparateTwins reports whether an UPDATE or DELETE may change some twins and not others: it can
 // stop early, uses a JSON column, or has a value that varies between rows. It does not consider
 // stored functions.
-func MaySeparateTwins(s sqltext.Tokens, columns []Column) bool {
+func MaySeparateTwins(s sqltext.Tokens, columns []schema.Column) bool {
 	const varies = builtin.Random | builtin.ReadsLiveClock | builtin.ChangesSession | builtin.Locks
 	for i, t := range s {
-		named := func(c Column) bool { return (c.JSON || c.Virtual) && strings.EqualFold(c.Name, t.Value()) }
+		named := func(c schema.Column) bool { return (isJSON(c) || c.Virtual) && strings.EqualFold(c.Name, t.Value()) }
 		switch {
 		case t.Is("limit", "ignore", "natural", ":="),
 			t.IsName() && slices.ContainsFunc(columns, named),
@@ -65,7 +51,7 @@ func MaySeparateTwins(s sqltext.Tokens, columns []Column) bool {
 
 // HasTwins searches a table with the given function. It fails if the table has more than maxRows
 // rows.
-func HasTwins(name table.Name, columns []Column, maxRows int, query func(string) ([][]string, error)) (bool, error) {
+func HasTwins(name table.Name, columns []schema.Column, maxRows int, query func(string) ([][]string, error)) (bool, error) {
 	beyond, err := query(fmt.Sprintf("SELECT 1 FROM %s LIMIT %d, 1", name.Quoted(), maxRows))
 	if len(beyond) > 0 || err != nil {
 		return false, cmp.Or(err, fmt.Errorf("search %v: it has more than %d rows", name, maxRows))
@@ -74,7 +60,7 @@ func HasTwins(name table.Name, columns []Column, maxRows int, query func(string)
 	for _, c := range columns {
 		switch {
 		case c.Virtual:
-		case c.JSON:
+		case isJSON(c):
 			documents = append(documents, "CAST("+sqltext.Name(c.Name)+" AS BINARY)", table.JSONTypes(c.Name))
 		default:
 			others = append(others, "IFNULL(SHA2(CAST("+sqltext.Name(c.Name)+" AS BINARY), 224), '')")

@@ -1,12 +1,13 @@
 package rowsafety
 
 import (
+	"github.com/phxsql/phxsql/internal/sql/schema"
 	"github.com/phxsql/phxsql/internal/sql/syntax"
 )
 
 // view describes how a change of a view reaches its tables.
 type view struct {
-	tables []name
+	tables []schema.Name
 	// columns maps the name of a column to that in its table, if they differ. Both are in lowercase.
 	columns map[string]string
 }
@@ -25,14 +26,6 @@ func viewOf(s *syntax.Statement, schema string) view {
 		}
 	}
 	return v
-}
-
-func (c *catalog) loadViews() {
-	c.views = map[name]view{}
-	for _, r := range c.list("FROM information_schema.VIEWS WHERE TABLE_SCHEMA <> 'sys' AND IS_UPDATABLE = 'YES'",
-		"TABLE_SCHEMA", "TABLE_NAME", "VIEW_DEFINITION") {
-		c.views[name{r[0], r[1]}] = viewOf(syntax.ParseText(r[2], c.session.Mode), r[0])
-	}
 }
 
 // throughViews returns the changes of tables that the given changes of tables and views can cause.
@@ -61,18 +54,18 @@ func (c *catalog) throughViews(changes []change) (found []change) {
 
 // rename gives a table or view another name. The bodies of programs and views keep the names in
 // their texts.
-func (c *catalog) rename(from, to name) {
-	follow := func(n *name) {
-		if *n == from {
-			*n = to
+func (c *catalog) rename(from, to schema.Name) {
+	for i := range c.triggers {
+		if c.triggers[i].table == from {
+			c.triggers[i].table = to
 		}
 	}
-	for i := range c.triggers {
-		follow(&c.triggers[i].table)
-	}
 	for i := range c.foreignKeys {
-		follow(&c.foreignKeys[i].child)
-		follow(&c.foreignKeys[i].parent)
+		for _, n := range []*schema.Name{&c.foreignKeys[i].Child, &c.foreignKeys[i].Parent} {
+			if *n == from {
+				*n = to
+			}
+		}
 	}
 	c.primaryKeys[to] = c.primaryKey(from)
 	if v, isView := c.views[from]; isView {

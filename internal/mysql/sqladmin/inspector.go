@@ -13,6 +13,7 @@ import (
 
 	"github.com/phxsql/phxsql/internal/mysql/table"
 	"github.com/phxsql/phxsql/internal/mysql/wire"
+	"github.com/phxsql/phxsql/internal/sql/ddl"
 )
 
 const (
@@ -251,24 +252,20 @@ func (i *Inspector) StoredExpressions(ctx context.Context, virtual bool) ([]Obje
 
 // References returns SQL texts that can refer to other objects. These texts are the definitions of
 // views, routines and triggers, and the names of the tables that foreign keys connect.
-func (i *Inspector) References(ctx context.Context) ([]ObjectText, error) {
-	const quoted = "CONCAT('`', REPLACE(%s, '`', '``'), '`.`', REPLACE(%s, '`', '``'), '`')"
-	return i.objectTexts(ctx, `SELECT table_schema, table_name, view_definition FROM information_schema.views WHERE table_schema <> 'sys'
-		UNION ALL SELECT routine_schema, routine_name, COALESCE(routine_definition, '') `+
-		`FROM information_schema.routines WHERE routine_schema NOT IN ('mysql', 'sys')
-		UNION ALL SELECT trigger_schema, event_object_table, action_statement FROM information_schema.triggers WHERE trigger_schema <> 'sys'
-		UNION ALL SELECT unique_constraint_schema, referenced_table_name, `+fmt.Sprintf(quoted, "constraint_schema", "table_name")+
-		` FROM information_schema.referential_constraints
-		UNION ALL SELECT constraint_schema, table_name, `+fmt.Sprintf(quoted, "unique_constraint_schema", "referenced_table_name")+
-		` FROM information_schema.referential_constraints`)
-}
-
-// ProceduresWithDDL returns the procedures whose bodies contain ALTER or CREATE, or a word with which they
-// can reach other SQL or provide a part of an ALTER TABLE.
-func (i *Inspector) ProceduresWithDDL(ctx context.Context) ([]ObjectText, error) {
-	return i.objectTexts(ctx, `SELECT routine_schema, routine_name, routine_definition FROM information_schema.routines
-		WHERE routine_type = 'PROCEDURE' AND routine_schema NOT IN ('mysql', 'sys')
-		AND (LOWER(routine_definition) LIKE '%alter%' OR LOWER(routine_definition) LIKE '%create%'
-		OR LOWER(routine_definition) LIKE '%call%' OR LOWER(routine_definition) LIKE '%execute%'
-		OR LOWER(routine_definition) LIKE '%auto_increment%' OR LOWER(routine_definition) LIKE '%serial%')`)
+func (i *Inspector) References(ctx context.Context) (texts []ObjectText, err error) {
+	loader := table.Loader(ctx, i.db)
+	programs, err := loader.Programs(ddl.View, ddl.Procedure, ddl.Function, ddl.Trigger)
+	if err != nil {
+		return nil, err
+	}
+	for _, p := range programs {
+		if user := cmp.Or(p.Table, p.Name); user.Schema != "mysql" {
+			texts = append(texts, ObjectText{user.Schema, user.Name, p.Body})
+		}
+	}
+	keys, err := loader.References()
+	for _, k := range keys {
+		texts = append(texts, ObjectText{k.Parent.Schema, k.Parent.Name, k.Child.Quoted()}, ObjectText{k.Child.Schema, k.Child.Name, k.Parent.Quoted()})
+	}
+	return texts, err
 }

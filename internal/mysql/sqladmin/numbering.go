@@ -3,10 +3,12 @@ package sqladmin
 import (
 	"context"
 	"database/sql"
+	"errors"
 	"fmt"
 	"strings"
 
 	"github.com/phxsql/phxsql/internal/mysql/table"
+	"github.com/phxsql/phxsql/internal/sql/schema"
 	"github.com/phxsql/phxsql/internal/sql/sqltext"
 )
 
@@ -32,34 +34,30 @@ type Layout struct {
 
 // Layout reads the committed definition of a table, and waits for no lock on it.
 func (i *Inspector) Layout(ctx context.Context, name table.Name) (l Layout, err error) {
-	err = EachRow(ctx, i.db, `SELECT column_name, data_type, column_type, COALESCE(collation_name, ''), is_nullable = 'YES', column_key = 'PRI',
-		extra LIKE '%auto_increment%' FROM information_schema.columns WHERE table_schema = ? AND table_name = ? ORDER BY ordinal_position`,
-		[]any{name.Schema, name.Name}, func(rows *sql.Rows) error {
-			var column, dataType, definition, collation string
-			var nullable, key, counter bool
-			err := rows.Scan(&column, &dataType, &definition, &collation, &nullable, &key, &counter)
-			l.Exists = true
-			l.Keyed = l.Keyed || key
-			l.DocumentID = l.DocumentID || column == "FTS_DOC_ID"
-			if counter {
-				l.AutoIncrement = column
-			}
-			if collation != "" {
-				definition += " COLLATE " + sqltext.Name(collation)
-			}
-			value := sqltext.Name(column)
-			l.definitions = append(l.definitions, value+" "+definition+map[bool]string{true: " NULL", false: " NOT NULL"}[nullable])
-			// Copy ENUM and SET values by number, because information_schema cannot show all characters of their names.
-			if dataType == "enum" || dataType == "set" {
-				value = "CAST(" + value + " AS UNSIGNED)"
-			}
-			l.values = append(l.values, value)
-			return err
-		})
-	if err != nil {
-		return l, fmt.Errorf("read the columns of %v: %w", name, err)
+	columns, err := table.Loader(ctx, i.db).Columns(name)
+	if errors.Is(err, schema.ErrNotFound) {
+		return l, nil
 	}
-	return l, nil
+	for _, c := range columns {
+		l.Exists = true
+		l.Keyed = l.Keyed || c.Identifies
+		l.DocumentID = l.DocumentID || c.Name == "FTS_DOC_ID"
+		if c.AutoIncrement {
+			l.AutoIncrement = c.Name
+		}
+		value, definition := sqltext.Name(c.Name), c.Type
+		if c.Collation != "" {
+			definition += " COLLATE " + sqltext.Name(c.Collation)
+		}
+		l.definitions = append(l.definitions, value+" "+definition+map[bool]string{true: " NULL", false: " NOT NULL"}[c.Nullable])
+		// Copy ENUM and SET values by number, because information_schema cannot show all characters
+		// of their names.
+		if c.DataType == "enum" || c.DataType == "set" {
+			value = "CAST(" + value + " AS UNSIGNED)"
+		}
+		l.values = append(l.values, value)
+	}
+	return l, err
 }
 
 // KeylessIn returns the tables without a key in a schema, up to the given number of tables.

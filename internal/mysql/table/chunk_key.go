@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/phxsql/phxsql/internal/sql/schema"
 	"github.com/phxsql/phxsql/internal/sql/sqltext"
 )
 
@@ -50,7 +51,7 @@ type chunkKey struct {
 
 // chunkKeyOf builds a chunkKey from the leading columns of a unique index. It stops before the
 // first column that cannot be used in a chunk boundary.
-func (d Definition) chunkKeyOf(key Key) chunkKey {
+func (d Definition) chunkKeyOf(key schema.Index) chunkKey {
 	k, stored := chunkKey{index: key.Name}, d.Stored()
 	for _, p := range key.Parts {
 		part := keyColumn{descending: p.Descending, prefix: p.Prefix}

@@ -28,14 +28,14 @@ type Chunker struct {
 	key chunkKey
 }
 
-// NewChunker reads the columns and keys of a table. It returns ErrNotFound if the table does not
-// exist.
+// NewChunker reads the columns and keys of a table. It returns schema.ErrNotFound if the table
+// does not exist.
 func NewChunker(ctx context.Context, s Session, name Name, choice KeyChoice) (*Chunker, error) {
 	d, err := Describe(ctx, s, name)
 	if err != nil {
 		return nil, err
 	}
-	keys, err := Keys(ctx, s, name)
+	keys, err := Loader(ctx, s).UniqueKeys(name)
 	if err != nil {
 		return nil, err
 	}

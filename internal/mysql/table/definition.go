@@ -2,37 +2,17 @@ package table
 
 import (
 	"context"
-	"database/sql"
 	"errors"
-	"fmt"
 	"slices"
-	"strings"
+
+	"github.com/phxsql/phxsql/internal/sql/schema"
 )
 
-var (
-	// ErrNotFound means that the table does not exist, or that the account cannot see it.
-	ErrNotFound = errors.New("the table does not exist")
-	// ErrInexact means that a value cannot be reproduced. Retrying does not help.
-	ErrInexact = errors.New("the value cannot be copied exactly")
-)
+// ErrInexact means that a value cannot be reproduced. Retrying does not help.
+var ErrInexact = errors.New("the value cannot be copied exactly")
 
-// Column describes a column as information_schema does.
-type Column struct {
-	Name      string
-	DataType  string // lowercase, for example "varchar"
-	Type      string // for example "varchar(20)"
-	Collation string // empty for types without a collation
-	Key       int    // 1-based position in the primary key; 0 if the column is not part of it
-
-	AutoIncrement bool
-	Generated     bool // a stored or virtual generated column
-	Virtual       bool
-	// Expression is the expression of a generated column, or of an expression default. The text is
-	// not valid SQL, and its form depends on the server version.
-	Expression string
-
-	mariaDB bool // the column was read from a MariaDB server
-}
+// Column is a column, with the methods to read and write its values.
+type Column schema.Column
 
 // Definition lists the columns of a table in order, including invisible ones.
 type Definition struct {
@@ -43,35 +23,14 @@ type Definition struct {
 	Version string
 }
 
-const columnsQuery = `SELECT c.column_name, LOWER(c.data_type), c.column_type, COALESCE(c.collation_name, ''), COALESCE(k.seq_in_index, 0), c.extra,
-	IF(c.extra LIKE '%GENERATED%', COALESCE(NULLIF(c.generation_expression, ''), c.column_default, ''), ''), VERSION()
-	FROM information_schema.columns c LEFT JOIN (SELECT DISTINCT column_name, seq_in_index FROM information_schema.statistics
-		WHERE table_schema = ? AND table_name = ? AND index_name = 'PRIMARY') k ON k.column_name = c.column_name
-	WHERE c.table_schema = ? AND c.table_name = ? ORDER BY c.ordinal_position`
-
-// Describe reads the definition of a table. It returns ErrNotFound if the table does not exist.
+// Describe reads the definition of a table. The error can be schema.ErrNotFound.
 func Describe(ctx context.Context, s Session, name Name) (Definition, error) {
 	d := Definition{Name: name}
-	err := Each(ctx, s, columnsQuery, []any{name.Schema, name.Name, name.Schema, name.Name}, func(rows *sql.Rows) error {
-		var c Column
-		var extra string
-		if err := rows.Scan(&c.Name, &c.DataType, &c.Type, &c.Collation, &c.Key, &extra, &c.Expression, &d.Version); err != nil {
-			return err
-		}
-		c.mariaDB = strings.Contains(d.Version, "MariaDB")
-		c.AutoIncrement = strings.Contains(extra, "auto_increment")
-		c.Virtual = strings.Contains(extra, "VIRTUAL GENERATED")
-		c.Generated = c.Virtual || strings.Contains(extra, "STORED GENERATED")
-		d.Columns = append(d.Columns, c)
-		return nil
-	})
-	if err == nil && len(d.Columns) == 0 {
-		err = ErrNotFound
+	columns, err := Loader(ctx, s).Columns(name)
+	for _, c := range columns {
+		d.Columns, d.Version = append(d.Columns, Column(c)), c.Version
 	}
-	if err != nil {
-		return d, fmt.Errorf("read the columns of %v: %w", name, err)
-	}
-	return d, nil
+	return d, err
 }
 
 // As returns the definition of a table with the same columns and another name.

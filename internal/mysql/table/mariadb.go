@@ -16,7 +16,7 @@ import (
 // DOUBLE to 22 characters. MySQL and MariaDB need different casts, which executable comments
 // select: only MySQL executes /*!50700, and only MariaDB executes /*M!.
 func (c Column) exactFloat(value string) string {
-	if c.mariaDB {
+	if c.ofMariaDB() {
 		return "CAST(" + value + " AS /*!50700 JSON */ /*M! DOUBLE */)"
 	}
 	return "CAST(" + value + " AS JSON)"
@@ -30,13 +30,13 @@ func (c Column) copiedAsText() bool { return mariadb.TextType(c.DataType) != "" 
 // MariaDB to MySQL. Only then does a key range select the same rows on both servers.
 func (c Column) sortsSameInMySQL() bool {
 	_, same := mariadb.ClosestCollation(c.Collation)
-	return same || !c.mariaDB
+	return same || !c.ofMariaDB()
 }
 
 // scratchEngine returns the ENGINE clause of a temporary table, if it needs one. While read_only is
 // on, some releases of MariaDB refuse to commit a write to a temporary InnoDB table.
 func (c Column) scratchEngine() string {
-	if c.mariaDB {
+	if c.ofMariaDB() {
 		return " /*M! ENGINE = MyISAM */"
 	}
 	return ""
@@ -45,7 +45,7 @@ func (c Column) scratchEngine() string {
 // withQuotedDefault adds quotes around the default of a FLOAT column in a CREATE TABLE statement
 // from MariaDB, because MySQL prints such a default in quotes.
 func (c Column) withQuotedDefault(create string) string {
-	if !c.mariaDB || c.DataType != "float" {
+	if !c.ofMariaDB() || c.DataType != "float" {
 		return create
 	}
 	clause := c.Clause(create)
@@ -58,3 +58,5 @@ func (c Column) withQuotedDefault(create string) string {
 	from, to := s[first].From, number.To()
 	return strings.Replace(create, clauseStart+clause, clauseStart+clause[:from]+"'"+clause[from:to]+"'"+clause[to:], 1)
 }
+
+func (c Column) ofMariaDB() bool { return strings.Contains(c.Version, "MariaDB") }

@@ -13,7 +13,6 @@ import (
 // values in a row event.
 type Storage struct {
 	Column
-	Nullable   bool
 	HasDefault bool // the column has a default other than NULL
 	OnUpdate   bool // ON UPDATE CURRENT_TIMESTAMP
 	// CollationID is 0 for types without a collation.
@@ -25,7 +24,7 @@ type Storage struct {
 	Precision, Scale int
 }
 
-const storageQuery = `SELECT c.is_nullable = 'YES', c.column_default IS NOT NULL, c.extra LIKE '%on update%', COALESCE(l.id, 0),
+const storageQuery = `SELECT c.column_default IS NOT NULL, c.extra LIKE '%on update%', COALESCE(l.id, 0),
 	COALESCE(c.character_maximum_length, 0), COALESCE(c.character_octet_length, 0),
 	COALESCE(c.numeric_precision, 0), COALESCE(c.numeric_scale, c.datetime_precision, 0)
 	FROM information_schema.columns c LEFT JOIN information_schema.collations l ON l.collation_name = c.collation_name
@@ -36,7 +35,7 @@ func (d Definition) Storage(ctx context.Context, s Session) ([]Storage, error) {
 	var list []Storage
 	err := Each(ctx, s, storageQuery, []any{d.Name.Schema, d.Name.Name}, func(rows *sql.Rows) error {
 		var c Storage
-		err := rows.Scan(&c.Nullable, &c.HasDefault, &c.OnUpdate, &c.CollationID, &c.Characters, &c.Bytes, &c.Precision, &c.Scale)
+		err := rows.Scan(&c.HasDefault, &c.OnUpdate, &c.CollationID, &c.Characters, &c.Bytes, &c.Precision, &c.Scale)
 		list = append(list, c)
 		return err
 	})

@@ -3,6 +3,7 @@ package tabledef
 import (
 	"fmt"
 	"slices"
+	"strings"
 
 	"github.com/phxsql/phxsql/internal/mysql/queryevent"
 	"github.com/phxsql/phxsql/internal/mysql/table"
@@ -12,7 +13,7 @@ import (
 // Server reads definitions from the replica. Before it does, it must wait until the replica has
 // executed the last statement for which Cache.Invalidate has returned true.
 type Server interface {
-	// ShowCreate returns the output of SHOW CREATE TABLE, or table.ErrNotFound.
+	// ShowCreate returns the output of SHOW CREATE TABLE, or schema.ErrNotFound.
 	ShowCreate(name table.Name) (string, error)
 	// Children lists the tables that have a foreign key to the given table.
 	Children(parent table.Name) ([]table.Name, error)
@@ -113,7 +114,7 @@ func (c *Cache) follow(s Server, d *Dependents, parent table.Name, direct bool) 
 			if direct {
 				d.addDirect(key)
 			}
-			if (key.OnDelete || key.OnUpdate) && !slices.Contains(d.Reached, child) {
+			if key.Acts() && !slices.Contains(d.Reached, child) {
 				d.Reached = append(d.Reached, child)
 				d.ReachesOnlyPlain = d.ReachesOnlyPlain && definition.Kind == Plain
 			}
@@ -123,7 +124,7 @@ func (c *Cache) follow(s Server, d *Dependents, parent table.Name, direct bool) 
 }
 
 // keysTo returns the foreign keys that may refer to the given table.
-func (d *Definition) keysTo(parent table.Name) (keys []ForeignKey) {
+func (d *Definition) keysTo(parent table.Name) (keys []schema.ForeignKey) {
 	for _, key := range d.ForeignKeys {
 		if key.Parent.Folded() == parent.Folded() {
 			keys = append(keys, key)
@@ -132,11 +133,11 @@ func (d *Definition) keysTo(parent table.Name) (keys []ForeignKey) {
 	return keys
 }
 
-func (d *Dependents) addDirect(key ForeignKey) {
-	d.OnDelete = d.OnDelete || key.OnDelete
-	d.OnUpdate = d.OnUpdate || key.OnUpdate
-	for _, column := range key.Columns {
-		if !slices.Contains(d.Columns, column) {
+func (d *Dependents) addDirect(key schema.ForeignKey) {
+	d.OnDelete = d.OnDelete || key.OnDelete.Acts()
+	d.OnUpdate = d.OnUpdate || key.OnUpdate.Acts()
+	for _, column := range key.ParentColumns {
+		if column = strings.ToLower(column); !slices.Contains(d.Columns, column) {
 			d.Columns = append(d.Columns, column)
 		}
 	}

@@ -1,9 +1,11 @@
 package tabledef
 
 import (
+	"slices"
 	"strings"
 
 	"github.com/phxsql/phxsql/internal/mysql/table"
+	"github.com/phxsql/phxsql/internal/sql/schema"
 	"github.com/phxsql/phxsql/internal/sql/sqltext"
 )
 
@@ -24,7 +26,8 @@ const (
 	Plain
 )
 
-// Definition describes one table. It is immutable. All column names are in lowercase.
+// Definition describes one table. It is immutable. Column names are in lowercase, except in
+// ForeignKeys.
 type Definition struct {
 	Kind Kind
 	// UniqueKeys lists the unique keys other than the primary key. A key lists only the columns that
@@ -32,87 +35,41 @@ type Definition struct {
 	UniqueKeys [][]string
 	// VariableColumns are the generated columns that may depend on a session variable.
 	VariableColumns []string
-	ForeignKeys     []ForeignKey
+	ForeignKeys     []schema.ForeignKey
 }
 
-// ForeignKey is a reference from a child table to its parent.
-type ForeignKey struct {
-	Parent  table.Name
-	Columns []string // the referenced columns of the parent
-	// OnDelete and OnUpdate are set if the action changes child rows, as CASCADE and SET NULL do.
-	OnDelete, OnUpdate bool
-}
-
-// Parse reads the output of SHOW CREATE TABLE, in which all identifiers must be quoted.
+// Parse reads the output of SHOW CREATE TABLE.
 func Parse(name table.Name, text string) *Definition {
-	d := &Definition{Kind: Plain}
+	t, complete := schema.ParseTable(name, sqltext.Tokenize(text, sqltext.Mode{}))
+	d := &Definition{Kind: Plain, ForeignKeys: t.ForeignKeys}
 	if name.Schema == "mysql" {
 		d.Kind = Unmergeable
 	}
-	t := sqltext.Tokenize(text, sqltext.Mode{})
-	generated := false
-	for _, clause := range listAt(t, t.Find(0, "(")) {
-		switch {
-		case clause.At(0).Kind == sqltext.Quoted:
-			generated = generated || clause.Find(0, "generated") >= 0
-		case clause.Is(0, "fulltext"):
-			d.Kind = Unbatchable
-		case clause.Is(0, "primary", "unique", "key"):
-			d.addKey(clause)
-		case clause.Is(0, "constraint") && clause.Is(2, "foreign"):
-			d.ForeignKeys = append(d.ForeignKeys, parseForeignKey(name.Schema, clause))
-		case clause.Is(0, "constraint") && clause.Is(2, "check"):
-		case clause.Is(0, "spatial"):
-			d.Kind = min(d.Kind, Unmergeable)
-		default: // a kind of index that this release does not know
-			d.Kind = Unbatchable
-		}
+	if slices.ContainsFunc(t.Columns, func(c schema.Column) bool { return c.Generated }) {
+		d.Kind, d.VariableColumns = Unmergeable, table.VariableColumns(text)
 	}
-	if generated {
-		d.Kind = min(d.Kind, Unmergeable)
-		d.VariableColumns = table.VariableColumns(text)
+	for _, x := range t.Indexes {
+		d.addIndex(x)
+	}
+	if !complete {
+		d.Kind = Unbatchable
 	}
 	return d
 }
 
-// listAt returns the elements of the parenthesized list that begins at token i.
-func listAt(t sqltext.Tokens, i int) []sqltext.Tokens {
-	if i < 0 {
-		return []sqltext.Tokens{nil}
+func (d *Definition) addIndex(x schema.Index) {
+	if x.FullText {
+		d.Kind = Unbatchable
 	}
-	end := max(i+1, t.SkipParentheses(i)-1)
-	return t[i+1 : end].Split(",")
-}
-
-func (d *Definition) addKey(clause sqltext.Tokens) {
 	var columns []string
-	for _, part := range listAt(clause, clause.Find(0, "(")) {
-		switch {
-		case part.Is(0, "("): // an expression
+	for _, part := range x.Parts {
+		if x.Spatial || part.Column == "" {
 			d.Kind = min(d.Kind, Unmergeable)
-		case !part.Is(1, "("): // not a prefix
-			columns = append(columns, strings.ToLower(part.At(0).Value()))
+		} else if part.Prefix == 0 {
+			columns = append(columns, strings.ToLower(part.Column))
 		}
 	}
-	if clause.Is(0, "unique") {
+	if x.Unique && x.Name != schema.Primary {
 		d.UniqueKeys = append(d.UniqueKeys, columns)
 	}
-}
-
-func parseForeignKey(schema string, clause sqltext.Tokens) ForeignKey {
-	qualifier, name, next := clause.QualifiedName(clause.Find(0, "references") + 1)
-	key := ForeignKey{Parent: table.Name{Schema: schema, Name: name}}
-	if qualifier != "" {
-		key.Parent.Schema = qualifier
-	}
-	for _, column := range listAt(clause, clause.Find(next, "(")) {
-		key.Columns = append(key.Columns, strings.ToLower(column.At(0).Value()))
-	}
-	for i := next; i < len(clause); i++ {
-		if clause.Is(i, "on") && !clause.Is(i+2, "restrict", "no") {
-			key.OnDelete = key.OnDelete || clause.Is(i+1, "delete")
-			key.OnUpdate = key.OnUpdate || clause.Is(i+1, "update")
-		}
-	}
-	return key
 }

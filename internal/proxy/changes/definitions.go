@@ -7,7 +7,7 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/queryevent"
 	"github.com/phxsql/phxsql/internal/proxy/statement"
 	"github.com/phxsql/phxsql/internal/sql/ddl"
-	"github.com/phxsql/phxsql/internal/sql/sqltext"
+	"github.com/phxsql/phxsql/internal/sql/schema"
 )
 
 // maxDefinitions is the number of statements that an Index remembers. Anything may have changed before them.
@@ -25,32 +25,29 @@ type definition struct {
 }
 
 func definitionOf(position uint64, events []byte) definition {
-	q, _ := queryevent.Parse(binlog.AfterGTID(events)) // without a statement, the kind is empty
-	d, parsed := definition{position: position}, q.DDL()
-	switch {
-	case parsed.Kind == ddl.Account, sqltext.Head(q.Text, q.Mode, 1).Is(0, "grant", "revoke", "set"):
-		d.logins = true
-	case parsed.Unknown, parsed.Kind == "", parsed.Kind == ddl.Global:
-		d.unknown, d.logins = true, true
-	case parsed.Kind == ddl.Database:
-		d.names, d.logins = []statement.Name{statement.NameOf(parsed.Object().Schema)}, true
-		d.objects = []statement.Object{{Schema: d.names[0]}}
-	default:
-		objects := append(slices.Clone(parsed.Objects), parsed.On, parsed.Exchanged)
-		for _, r := range parsed.Renames {
-			objects = append(objects, r.Old, r.New)
-		}
-		d.renames = len(parsed.Renames) > 0 || parsed.Exchanged.Name != ""
-		if parsed.Is(ddl.Drop, ddl.Trigger) {
+	q, _ := queryevent.Parse(binlog.AfterGTID(events))
+	d, change := definition{position: position}, q.Change()
+	d.unknown = len(change.Objects) == 0 && !change.Accounts // FLUSH and changes of tablespaces count too
+	add := func(p schema.Pattern) {
+		d.unknown = d.unknown || p.Name == ""
+		d.names = append(d.names, statement.NameOf(p.Name))
+		d.objects = append(d.objects, statement.ObjectOf(p.Schema, p.Name))
+	}
+	for _, o := range change.Objects {
+		switch {
+		case o.Kind == ddl.Database:
+			d.names, d.logins = []statement.Name{statement.NameOf(o.Name.Schema)}, true
+			d.objects, d.unknown = []statement.Object{{Schema: d.names[0]}}, o.Name.Schema == ""
+			continue
+		case o.Kind == ddl.Trigger && o.Action == schema.Created:
+			add(o.Table)
+		case o.Kind == ddl.Trigger:
 			d.names = append(d.names, statement.AnyTrigger)
 		}
-		for _, o := range objects {
-			if o.Name != "" {
-				d.names = append(d.names, statement.NameOf(o.Name))
-				d.objects = append(d.objects, statement.ObjectOf(o.Schema, o.Name))
-			}
-		}
+		add(o.Name)
 	}
+	d.renames = !change.Unknown && change.Affects(schema.Renamed|schema.Exchanged)
+	d.logins = d.logins || d.unknown || change.Accounts
 	return d
 }
 

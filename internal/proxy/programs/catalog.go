@@ -23,6 +23,7 @@ import (
 	"github.com/phxsql/phxsql/internal/platform/notify"
 	"github.com/phxsql/phxsql/internal/platform/retry"
 	"github.com/phxsql/phxsql/internal/proxy/statement"
+	"github.com/phxsql/phxsql/internal/sql/schema"
 	"github.com/phxsql/phxsql/internal/sql/sqltext"
 )
 
@@ -80,11 +81,10 @@ func New(source Source) *Catalog {
 
 // Observe updates the catalog for a committed statement.
 func (c *Catalog) Observe(text string, mode sqltext.Mode) {
-	defined, relevant := statement.Programs(text, mode)
-	if !relevant {
+	if !schema.ChangeOf(text, mode, "", nil).AffectsPrograms() {
 		return
 	}
-	bodies := bodiesOf(text, mode, "", "")
+	defined, bodies := statement.Programs(text, mode), bodiesOf(text, mode, "", "")
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.changes++
@@ -159,8 +159,7 @@ func (c *Catalog) loadIf(ctx context.Context, now func() time.Time, needed func(
 	for _, s := range stored {
 		mode := sqltext.Mode{}.WithSQLMode(s.SQLMode)
 		bodies = append(bodies, bodiesOf(s.Definition, mode, s.Schema, s.SQLMode)...)
-		defined, _ := statement.Programs(s.Definition, mode)
-		for _, p := range defined {
+		for _, p := range statement.Programs(s.Definition, mode) {
 			if p.Inputs != nil {
 				p.Inputs.Schema = s.Schema
 			}

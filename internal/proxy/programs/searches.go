@@ -93,7 +93,7 @@ func definesEvent(t sqltext.Tokens) bool {
 
 // bodyNames returns the names that a procedure with the text of an event's definition would use.
 func bodyNames(s *sqltext.Statement) (names []statement.Name) {
-	defined, _ := statement.Programs("CREATE PROCEDURE p() "+s.Text(), s.Mode())
+	defined := statement.Programs("CREATE PROCEDURE p() "+s.Text(), s.Mode())
 	for _, p := range defined {
 		names = append(names, p.Uses...)
 	}

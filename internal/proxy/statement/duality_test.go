@@ -10,7 +10,7 @@ import (
 func TestDualityViewIsReadLikeAViewButChangesAllItsTables(t *testing.T) {
 	const definition = "CREATE JSON DUALITY VIEW v AS SELECT JSON_DUALITY_OBJECT(WITH (INSERT, UPDATE, NO DELETE) '_id': id, 'lines': " +
 		"(SELECT JSON_ARRAYAGG(JSON_DUALITY_OBJECT(WITH (INSERT, UPDATE, DELETE) 'id': l.id)) FROM shop.line l WHERE l.cart = cart.id)) FROM cart"
-	programs, _ := Programs(definition, sqltext.Mode{})
+	programs := Programs(definition, sqltext.Mode{})
 	var read Effects
 	var fired []Name
 	for _, p := range programs {

@@ -27,23 +27,23 @@ func (p Program) named(name Name) Program {
 
 // Programs returns the stored programs that a DDL statement defines. RENAME TABLE a TO b is modeled
 // as a new program b that uses a, so that b inherits the effects of a, which is a view or a table
-// with triggers. The second result is true if the statement can define or remove a program.
-func Programs(text string, mode sqltext.Mode) (defined []Program, relevant bool) {
+// with triggers.
+func Programs(text string, mode sqltext.Mode) (defined []Program) {
 	d := ddl.ParseText(text, mode)
 	name := d.Object()
 	switch {
 	case d.Verb == ddl.Drop:
-		return nil, d.Unknown || d.Is(ddl.Drop, ddl.Table, ddl.View, ddl.Trigger, ddl.Procedure, ddl.Function, ddl.Database)
+		return nil
 	case d.Kind == ddl.Table:
 		for _, r := range d.Renames {
 			p := Program{Name: NameOf(r.New.Name), Uses: []Name{NameOf(r.Old.Name)}}
 			defined = append(append(defined, p), passTriggers(p, false)...)
 		}
-		return defined, d.Unknown || len(defined) > 0
+		return defined
 	case d.Kind == ddl.Trigger:
 		name = d.On
 	case !d.Is(d.Verb, ddl.View, ddl.Procedure, ddl.Function):
-		return nil, d.Unknown
+		return nil
 	}
 	duality := false
 	if d.Kind == ddl.View {
@@ -78,13 +78,13 @@ func Programs(text string, mode sqltext.Mode) (defined []Program, relevant bool)
 		if hasWord(head, "insert") && hasWord(head, "before") {
 			p.Inputs.NewColumns = newColumns(tokens)
 		}
-		return asTrigger(p, func(event string) bool { return hasWord(head, event) }), true
+		return asTrigger(p, func(event string) bool { return hasWord(head, event) })
 	case ddl.View:
 		defined = append([]Program{p}, passTriggers(p, duality)...)
 	default:
 		defined = []Program{p, p.named(callClass(d.Kind == ddl.Procedure, p.Name == nonASCII))}
 	}
-	return append(defined, writers(d, outline, tokens, text, mode)...), true
+	return append(defined, writers(d, outline, tokens, text, mode)...)
 }
 
 // writers returns the programs that say what a routine or view writes, and whether it can run elsewhere.

@@ -56,7 +56,7 @@ func TestStatementKindAndEffectsAreDetected(t *testing.T) {
 }
 
 func TestUnreadableTextMayUseAnyTable(t *testing.T) {
-	defined, _ := Programs("CREATE FUNCTION f() RETURNS INT BEGIN FUTURE STATEMENT; RETURN 1; END", sqltext.Mode{})
+	defined := Programs("CREATE FUNCTION f() RETURNS INT BEGIN FUTURE STATEMENT; RETURN 1; END", sqltext.Mode{})
 	for _, a := range []Access{defined[0].Inputs.Access, AccessOf(syntax.ParseText("SELECT 1 FROM a FUTURE CLAUSE b", sqltext.Mode{}), Bindings{})} {
 		var reads SnapshotReads
 		reads.Add(&a.Snapshot, "s")
@@ -80,7 +80,7 @@ func TestSideEffectsOfStoredProgramsAreDetected(t *testing.T) {
 		"SELECT 1 FROM t WHERE @a IS NULL": 0,
 		"EXECUTE s":                        All &^ (ReadsDiagnostics | SetsInsertID),
 	} {
-		p, _ := Programs("CREATE DEFINER = `a`@`%` PROCEDURE s.p(x INT) BEGIN "+body+"; END", sqltext.Mode{})
+		p := Programs("CREATE DEFINER = `a`@`%` PROCEDURE s.p(x INT) BEGIN "+body+"; END", sqltext.Mode{})
 		if len(p) == 0 || p[0].Name != NameOf("P") || p[0].Effects&(All|SelectsSchema) != want|SelectsSchema {
 			t.Errorf("%s: %+v, want %d", body, p, want)
 		}
@@ -111,7 +111,7 @@ func TestOrderOfStatementsInProgramsIsFollowed(t *testing.T) {
 		{create + "IF x THEN DO 1" + drop + "; END IF", KeepsTemporaryTables},
 		{"DECLARE EXIT HANDLER FOR 1062 DO 0; " + create + "DO 1" + drop, KeepsTemporaryTables},
 	} {
-		p, _ := Programs("CREATE PROCEDURE p(x INT) COMMENT 'if' BEGIN "+c.body+"; END", sqltext.Mode{})
+		p := Programs("CREATE PROCEDURE p(x INT) COMMENT 'if' BEGIN "+c.body+"; END", sqltext.Mode{})
 		if got := p[0].Effects & (ReadsRowCount | ReadsUserVariables | KeepsTemporaryTables); got != c.want || p[0].Inputs.AnyVariable {
 			t.Errorf("%s: effects %b, want %b", c.body, got, c.want)
 		}

@@ -10,6 +10,7 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/catalog"
 	"github.com/phxsql/phxsql/internal/mysql/reconnect"
 	"github.com/phxsql/phxsql/internal/mysql/table"
+	"github.com/phxsql/phxsql/internal/sql/schema"
 	"github.com/phxsql/phxsql/internal/sql/sqltext"
 	"github.com/phxsql/phxsql/internal/sql/syntax"
 )
@@ -40,7 +41,7 @@ func (s *staging) connections(ctx context.Context, restored table.Name) (warning
 	inside := func(n table.Name) bool {
 		return strings.EqualFold(n.Schema, restored.Schema) && (restored.Name == "" || strings.EqualFold(n.Name, restored.Name))
 	}
-	keys, err := catalog.ForeignKeys(ctx, s.session.Conn)
+	keys, err := table.Loader(ctx, s.session.Conn).ForeignKeys()
 	if err != nil {
 		return nil, err
 	}
@@ -66,24 +67,13 @@ func (s *staging) connections(ctx context.Context, restored table.Name) (warning
 // usersOf describes the views and stored programs that name a restored table, or that name a
 // restored database from outside.
 func (s *staging) usersOf(ctx context.Context, restored table.Name) (warnings []string, err error) {
-	for _, list := range []string{
-		"'view', table_schema, table_name, view_definition FROM information_schema.views",
-		"'routine', routine_schema, routine_name, IFNULL(routine_definition, '') FROM information_schema.routines",
-		"'trigger', trigger_schema, trigger_name, action_statement FROM information_schema.triggers",
-		"'event', event_schema, event_name, event_definition FROM information_schema.events",
-	} {
-		rows, err := table.Strings(ctx, s.session.Conn, "SELECT "+list)
-		if err != nil {
-			return nil, err
-		}
-		for _, row := range rows {
-			user := table.Name{Schema: row[1], Name: row[2]}
-			if !slices.Contains(catalog.SystemSchemas, user.Schema) && refersTo(row[3], user.Schema, restored) {
-				warnings = append(warnings, fmt.Sprintf("the existing %s %q may use the restored data", row[0], user))
-			}
+	programs, err := table.Loader(ctx, s.session.Conn).Programs()
+	for _, p := range programs {
+		if !slices.Contains(catalog.SystemSchemas, p.Name.Schema) && refersTo(p.Body, p.Name.Schema, restored) {
+			warnings = append(warnings, fmt.Sprintf("the existing %s %q may use the restored data", p.Kind, p.Name))
 		}
 	}
-	return warnings, nil
+	return warnings, err
 }
 
 func refersTo(body, defaultSchema string, restored table.Name) bool {
@@ -97,7 +87,7 @@ func refersTo(body, defaultSchema string, restored table.Name) bool {
 }
 
 // countOrphans returns the number of rows that violate a foreign key.
-func (s *staging) countOrphans(ctx context.Context, k catalog.ForeignKey) (n int64, err error) {
+func (s *staging) countOrphans(ctx context.Context, k schema.ForeignKey) (n int64, err error) {
 	var present, equal []string
 	for i, name := range k.ChildColumns {
 		child := "c." + sqltext.Name(name)

@@ -6,10 +6,10 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/phxsql/phxsql/internal/mysql/catalog"
 	"github.com/phxsql/phxsql/internal/mysql/rowevent"
 	"github.com/phxsql/phxsql/internal/mysql/table"
 	"github.com/phxsql/phxsql/internal/platform/display"
+	"github.com/phxsql/phxsql/internal/sql/schema"
 )
 
 // parentChange summarizes changes of a table's rows that can trigger foreign key actions.
@@ -50,17 +50,15 @@ func (p *parentChange) updatesAny(columns []string) bool {
 	})
 }
 
-func acts(rule string) bool { return rule != "NO ACTION" && rule != "RESTRICT" }
-
 // through returns the changes that a foreign key makes to its child table because of p.
-func (p *parentChange) through(k catalog.ForeignKey) (child parentChange, byUpdate bool) {
+func (p *parentChange) through(k schema.ForeignKey) (child parentChange, byUpdate bool) {
 	child.table = k.Child
 	if k.Parent != p.table {
 		return child, false
 	}
-	byUpdate = acts(k.OnUpdate) && p.updatesAny(k.ParentColumns)
-	child.deleted = p.deleted && k.OnDelete == "CASCADE"
-	if byUpdate || (p.deleted && !child.deleted && acts(k.OnDelete)) {
+	byUpdate = k.OnUpdate.Acts() && p.updatesAny(k.ParentColumns)
+	child.deleted = p.deleted && k.OnDelete == schema.Cascade
+	if byUpdate || (p.deleted && !child.deleted && k.OnDelete.Acts()) {
 		child.updated = k.ChildColumns
 	}
 	return child, byUpdate
@@ -77,7 +75,7 @@ type unloggedCascades struct {
 }
 
 // findCascades follows the foreign keys from the given changes, whose cascades were not logged.
-func findCascades(keys []catalog.ForeignKey, changes []parentChange) unloggedCascades {
+func findCascades(keys []schema.ForeignKey, changes []parentChange) unloggedCascades {
 	type visit struct {
 		key              int
 		deleted, updated bool
@@ -107,7 +105,7 @@ func findCascades(keys []catalog.ForeignKey, changes []parentChange) unloggedCas
 }
 
 // checkCascades applies the cascadeRules to the selected transactions.
-func (u *undo) checkCascades(ctx context.Context, keys []catalog.ForeignKey) (err error) {
+func (u *undo) checkCascades(ctx context.Context, keys []schema.ForeignKey) (err error) {
 	var changes []parentChange
 	for _, t := range u.log.targets {
 		changes = append(changes, t.unlogged)

@@ -9,19 +9,19 @@ import (
 	"github.com/phxsql/phxsql/internal/admin/api"
 	"github.com/phxsql/phxsql/internal/harness/mysqltest"
 	"github.com/phxsql/phxsql/internal/harness/tablegen"
-	"github.com/phxsql/phxsql/internal/mysql/catalog"
 	"github.com/phxsql/phxsql/internal/mysql/rowevent"
 	"github.com/phxsql/phxsql/internal/mysql/table"
+	"github.com/phxsql/phxsql/internal/sql/schema"
 )
 
 func TestFindCascades(t *testing.T) {
 	name := func(n string) table.Name { return table.Name{Schema: "s", Name: n} }
 	// Each key has the form "CHILD.COLUMN PARENT.COLUMN ON-DELETE ON-UPDATE".
-	parse := func(keys []string) (all []catalog.ForeignKey) {
-		rules := map[string]string{"cascade": "CASCADE", "null": "SET NULL", "restrict": "RESTRICT", "-": "NO ACTION"}
+	parse := func(keys []string) (all []schema.ForeignKey) {
+		rules := map[string]schema.Rule{"cascade": "CASCADE", "null": "SET NULL", "restrict": "RESTRICT", "-": "NO ACTION"}
 		for _, key := range keys {
 			f := strings.Fields(strings.ReplaceAll(key, ".", " "))
-			all = append(all, catalog.ForeignKey{Child: name(f[0]), ChildColumns: f[1:2], Parent: name(f[2]), ParentColumns: f[3:4],
+			all = append(all, schema.ForeignKey{Child: name(f[0]), ChildColumns: f[1:2], Parent: name(f[2]), ParentColumns: f[3:4],
 				OnDelete: rules[f[4]], OnUpdate: rules[f[5]]})
 		}
 		return all
@@ -53,9 +53,9 @@ func TestFindCascades(t *testing.T) {
 }
 
 func TestSearchNotesOnlyPossibleCascades(t *testing.T) {
-	key := catalog.ForeignKey{Child: table.Name{Schema: "s", Name: "c"}, ChildColumns: []string{"t"}, Parent: testTable, ParentColumns: []string{"id"},
+	key := schema.ForeignKey{Child: table.Name{Schema: "s", Name: "c"}, ChildColumns: []string{"t"}, Parent: testTable, ParentColumns: []string{"id"},
 		OnDelete: "RESTRICT", OnUpdate: "CASCADE"}
-	find := newCascadeFinder(func() ([]catalog.ForeignKey, error) { return []catalog.ForeignKey{key}, nil })
+	find := newCascadeFinder(func() ([]schema.ForeignKey, error) { return []schema.ForeignKey{key}, nil })
 	_, encoding := parseColumns("id title")
 	for _, c := range []struct{ after, want string }{{"1:2", ""}, {"", ""}, {"2:1", "s.c"}} {
 		got := must(find(&rowevent.RawChange{Table: encoding, Before: parseImage("1:1"), After: parseImage(c.after)}))

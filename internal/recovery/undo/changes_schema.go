@@ -5,9 +5,9 @@ import (
 	"fmt"
 	"sync"
 
-	"github.com/phxsql/phxsql/internal/mysql/catalog"
 	"github.com/phxsql/phxsql/internal/mysql/rowevent"
 	"github.com/phxsql/phxsql/internal/mysql/table"
+	"github.com/phxsql/phxsql/internal/sql/schema"
 	"github.com/phxsql/phxsql/internal/sql/sqltext"
 )
 
@@ -16,17 +16,17 @@ const maxComparisons = 1000
 
 // cascadeFinder returns a function for rowsearch.Query.Cascades.
 func (r *Changes) cascadeFinder(ctx context.Context) func(*rowevent.RawChange) ([]string, error) {
-	return newCascadeFinder(sync.OnceValues(func() ([]catalog.ForeignKey, error) {
+	return newCascadeFinder(sync.OnceValues(func() ([]schema.ForeignKey, error) {
 		conn, end, err := r.o.Server.Session(ctx)
 		if err != nil {
 			return nil, err
 		}
 		defer end()
-		return catalog.ForeignKeys(ctx, conn)
+		return table.Loader(ctx, conn).ForeignKeys()
 	}))
 }
 
-func newCascadeFinder(foreignKeys func() ([]catalog.ForeignKey, error)) func(*rowevent.RawChange) ([]string, error) {
+func newCascadeFinder(foreignKeys func() ([]schema.ForeignKey, error)) func(*rowevent.RawChange) ([]string, error) {
 	parents := map[table.Name]*parentChange{}
 	return func(c *rowevent.RawChange) ([]string, error) {
 		name := table.Name{Schema: c.Table.Schema, Name: c.Table.Name}

@@ -9,8 +9,8 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/phxsql/phxsql/internal/mysql/catalog"
 	"github.com/phxsql/phxsql/internal/mysql/table"
+	"github.com/phxsql/phxsql/internal/sql/schema"
 	"github.com/phxsql/phxsql/internal/sql/sqltext"
 )
 
@@ -51,12 +51,12 @@ type reference struct {
 
 // linkForeignKeys returns the foreign keys that involve the target tables, and links each key to
 // those tables.
-func linkForeignKeys(all []catalog.ForeignKey, targets map[table.Name]*target) (keys []*foreignKey, err error) {
+func linkForeignKeys(all []schema.ForeignKey, targets map[table.Name]*target) (keys []*foreignKey, err error) {
 	for _, c := range all {
 		if targets[c.Child] == nil && targets[c.Parent] == nil {
 			continue
 		}
-		k := &foreignKey{cascades: acts(c.OnDelete) || acts(c.OnUpdate)}
+		k := &foreignKey{cascades: c.Acts()}
 		k.child = reference{constraint: k, table: c.Child, names: c.ChildColumns, blocked: map[string]string{}, cascaded: map[string]bool{}}
 		k.parent = reference{constraint: k, table: c.Parent, names: c.ParentColumns, blocked: map[string]string{}}
 		if err := errors.Join(k.child.attach(targets[c.Child]), k.parent.attach(targets[c.Parent])); err != nil {

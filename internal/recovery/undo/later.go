@@ -5,11 +5,11 @@ import (
 	"errors"
 	"time"
 
-	"github.com/phxsql/phxsql/internal/mysql/catalog"
 	"github.com/phxsql/phxsql/internal/mysql/gtid"
 	"github.com/phxsql/phxsql/internal/mysql/rowevent"
 	"github.com/phxsql/phxsql/internal/mysql/table"
 	"github.com/phxsql/phxsql/internal/replication/rowsearch"
+	"github.com/phxsql/phxsql/internal/sql/schema"
 )
 
 // laterChanges finds the changes that other transactions have made to rows after a selected
@@ -23,7 +23,7 @@ type laterChanges struct {
 	watched  watchList
 	excluded exclusions // receives the changed rows of tables with a key
 
-	keys      []catalog.ForeignKey
+	keys      []schema.ForeignKey
 	ancestors map[table.Name]*parentChange // the later changes with unlogged cascades; see watchAncestors
 	newDoubts bool                         // the latest catchUp has found that more rows may have changed
 

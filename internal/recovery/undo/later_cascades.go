@@ -4,19 +4,19 @@ import (
 	"maps"
 	"slices"
 
-	"github.com/phxsql/phxsql/internal/mysql/catalog"
+	"github.com/phxsql/phxsql/internal/sql/schema"
 )
 
 // A cascade from a more distant table can change the parents of the selected rows. The log then
 // shows that this is possible, but not which rows are affected.
 
 // watchAncestors finds the tables whose changes can cascade to a parent table of the targets.
-func (l *laterChanges) watchAncestors(keys []catalog.ForeignKey) {
+func (l *laterChanges) watchAncestors(keys []schema.ForeignKey) {
 	l.keys = keys
 	queue := slices.Collect(maps.Keys(l.children))
 	for n := 0; n < len(queue); n++ {
 		for _, k := range keys {
-			if k.Child == queue[n] && (acts(k.OnDelete) || acts(k.OnUpdate)) {
+			if k.Child == queue[n] && k.Acts() {
 				l.ancestors[k.Parent] = &parentChange{table: k.Parent}
 				queue = appendNew(queue, k.Parent)
 			}

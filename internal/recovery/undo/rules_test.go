@@ -9,10 +9,10 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/phxsql/phxsql/internal/mysql/catalog"
 	"github.com/phxsql/phxsql/internal/mysql/gtid"
 	"github.com/phxsql/phxsql/internal/mysql/rowevent"
 	"github.com/phxsql/phxsql/internal/mysql/table"
+	"github.com/phxsql/phxsql/internal/sql/schema"
 )
 
 // The tests in this file need no server. They write a row of INT columns as "1:10:0", and a row
@@ -41,8 +41,8 @@ func parseColumns(text string) (columns []table.Storage, encoding *rowevent.Tabl
 	for field := range strings.FieldsSeq(text) {
 		name, attributes, _ := strings.Cut(field, "/")
 		has := func(attribute string) bool { return strings.Contains(attributes, attribute) }
-		c := table.Storage{Nullable: has("null"), HasDefault: has("default"), OnUpdate: has("onupdate")}
-		c.Column = table.Column{Name: name, DataType: "int", Type: "int",
+		c := table.Storage{HasDefault: has("default"), OnUpdate: has("onupdate")}
+		c.Column = table.Column{Name: name, DataType: "int", Type: "int", Nullable: has("null"),
 			AutoIncrement: has("auto"), Generated: has("stored") || has("virtual"), Virtual: has("virtual")}
 		if has("tiny") {
 			c.DataType, c.Type = "tinyint", "tinyint"
@@ -126,7 +126,7 @@ func (l logged) target(t *testing.T) *target {
 	for _, column := range columns {
 		target.definition.Columns = append(target.definition.Columns, column.Column)
 	}
-	target.resolve([]table.Key{{Name: "PRIMARY", Visible: !l.keyless, Parts: []table.KeyPart{{Column: "id"}}}})
+	target.resolve([]schema.Index{{Name: "PRIMARY", Visible: !l.keyless, Parts: []schema.KeyPart{{Column: "id"}}}})
 	return target
 }
 
@@ -342,8 +342,8 @@ func TestStaleImageOfCascadeIsNoConflict(t *testing.T) {
 
 func TestForeignKeyValuesToCheck(t *testing.T) {
 	other := table.Name{Schema: "s", Name: "other"}
-	asChild := catalog.ForeignKey{Child: testTable, ChildColumns: []string{"A"}, Parent: other, ParentColumns: []string{"id"}}
-	asParent := catalog.ForeignKey{Child: other, ChildColumns: []string{"t"}, Parent: testTable, ParentColumns: []string{"id"}}
+	asChild := schema.ForeignKey{Child: testTable, ChildColumns: []string{"A"}, Parent: other, ParentColumns: []string{"id"}}
+	asParent := schema.ForeignKey{Child: other, ChildColumns: []string{"t"}, Parent: testTable, ParentColumns: []string{"id"}}
 	for _, c := range []struct {
 		name, changes, rows string
 		want                string // values written to the child table, values removed from the parent table
@@ -358,7 +358,7 @@ func TestForeignKeyValuesToCheck(t *testing.T) {
 		{"parent's key is taken", "1:10:0>", "1:5:5", "[] []", true},
 	} {
 		changed := logged{columns: "id a/null b", changes: c.changes}.target(t)
-		keys := must(linkForeignKeys([]catalog.ForeignKey{{Child: other, Parent: other}, asChild, asParent}, map[table.Name]*target{testTable: changed}))
+		keys := must(linkForeignKeys([]schema.ForeignKey{{Child: other, Parent: other}, asChild, asParent}, map[table.Name]*target{testTable: changed}))
 		actions, _, err := rowRules{target: changed, excluded: exclusions{}}.decideBatch(must(changed.steps()), strings.Fields(c.rows))
 		err = errors.Join(err, (&pass{undo: &undo{}}).recordAction(changed, &actions[0]))
 		got := fmt.Sprint(records(&keys[0].child.tuples), records(&keys[1].parent.tuples))

@@ -11,6 +11,7 @@ import (
 
 	"github.com/phxsql/phxsql/internal/mysql/rowevent"
 	"github.com/phxsql/phxsql/internal/mysql/table"
+	"github.com/phxsql/phxsql/internal/sql/schema"
 	"github.com/phxsql/phxsql/internal/sql/sqltext"
 )
 
@@ -67,13 +68,13 @@ func (t *target) describe(ctx context.Context, s table.Session) (err error) {
 		}
 	}
 	t.planner = table.NewPlanner(t.definition)
-	keys, err := table.Keys(ctx, s, t.name)
+	keys, err := table.Loader(ctx, s).UniqueKeys(t.name)
 	t.resolve(keys)
 	return err
 }
 
 // resolve maps the logged columns to the current ones, and chooses one of the table's unique keys.
-func (t *target) resolve(keys []table.Key) {
+func (t *target) resolve(keys []schema.Index) {
 	for _, l := range t.layouts {
 		l.match(t)
 	}
@@ -114,7 +115,7 @@ func (t *target) isLogged(i int) bool {
 
 // chooseKey selects the key by which the undo finds rows: the first visible unique key whose
 // columns are NOT NULL and present in all logged changes.
-func (t *target) chooseKey(keys []table.Key) {
+func (t *target) chooseKey(keys []schema.Index) {
 	unusable := func(i int) bool { return i < 0 || t.columns[i].Nullable || !t.isLogged(i) }
 	for _, key := range keys {
 		var columns []int

@@ -10,11 +10,11 @@ import (
 
 	"github.com/phxsql/phxsql/internal/admin/api"
 	"github.com/phxsql/phxsql/internal/mysql/binlog"
-	"github.com/phxsql/phxsql/internal/mysql/catalog"
 	"github.com/phxsql/phxsql/internal/mysql/gtid"
 	"github.com/phxsql/phxsql/internal/mysql/rowevent"
 	"github.com/phxsql/phxsql/internal/mysql/table"
 	"github.com/phxsql/phxsql/internal/mysql/wire"
+	"github.com/phxsql/phxsql/internal/sql/schema"
 )
 
 const (
@@ -56,7 +56,7 @@ type undo struct {
 	log                *collector
 	later              *laterChanges // nil if later changes are overwritten
 	excluded           exclusions
-	allKeys            []catalog.ForeignKey // of all tables
+	allKeys            []schema.ForeignKey // of all tables
 	foreignKeys        []*foreignKey
 	scope              scope // what the selected transactions have changed
 	// omitted lists the tables whose unlogged changes the undo does not revert, and omittedAdvice
@@ -216,7 +216,7 @@ func (u *undo) describeTables(ctx context.Context) error {
 		}
 	}
 	u.log.described = true
-	if u.allKeys, err = catalog.ForeignKeys(ctx, u.conn); err != nil {
+	if u.allKeys, err = table.Loader(ctx, u.conn).ForeignKeys(); err != nil {
 		return err
 	}
 	if u.foreignKeys, err = linkForeignKeys(u.allKeys, u.log.byName); err != nil {

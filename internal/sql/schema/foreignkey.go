@@ -68,7 +68,11 @@ func (l Loader) ForeignKeys(children ...Name) (keys []ForeignKey, err error) {
 		keys[i].ChildColumns = append(keys[i].ChildColumns, r[5])
 		keys[i].ParentColumns = append(keys[i].ParentColumns, r[6])
 	}
-	references, err := l.references(named("constraint_schema", "table_name", children...))
+	var parents []Name
+	for i := 0; i < len(keys) && children != nil; i++ {
+		parents = append(parents, keys[i].Parent)
+	}
+	references, err := l.references(named("constraint_schema", "table_name", children...) + toParents(parents))
 	if err != nil {
 		return nil, err
 	}
@@ -85,11 +89,21 @@ func (l Loader) ForeignKeys(children ...Name) (keys []ForeignKey, err error) {
 // omits their columns, which makes it several times faster than ForeignKeys. For several tables, it
 // can also return keys to another table that has the schema of one and the name of another.
 func (l Loader) References(parents ...Name) ([]ForeignKey, error) {
-	condition := named("unique_constraint_schema", "referenced_table_name", parents...)
-	if condition != "" {
-		condition += " AND unique_constraint_catalog = 'def'" // the first column of the dictionary's index
+	return l.references(toParents(parents))
+}
+
+// ActingReferences is like References, for all foreign keys that can change rows.
+func (l Loader) ActingReferences() ([]ForeignKey, error) {
+	return l.references(" AND (delete_rule IN ('CASCADE', 'SET NULL') OR update_rule IN ('CASCADE', 'SET NULL'))")
+}
+
+// toParents returns a condition that lets the server use its dictionary's index of parents, whose
+// first column is the catalog. There is no such index of children.
+func toParents(parents []Name) string {
+	if len(parents) == 0 {
+		return ""
 	}
-	return l.references(condition)
+	return " AND unique_constraint_catalog = 'def'" + named("unique_constraint_schema", "referenced_table_name", parents...)
 }
 
 func (l Loader) references(condition string) (keys []ForeignKey, err error) {

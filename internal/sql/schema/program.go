@@ -43,8 +43,8 @@ var programSources = []struct {
 	{[]ddl.Kind{ddl.Event}, "events", []string{"event_schema", "event_name", "event_definition", "sql_mode"}},
 }
 
-// Programs returns the programs of the given kinds, sorted by name and kind. It omits those that
-// MySQL installs in the sys schema.
+// Programs returns the programs of the given kinds, or of all kinds if none is given. They are
+// sorted by name and kind. It omits those that MySQL installs in the sys schema.
 func (l Loader) Programs(kinds ...ddl.Kind) ([]Program, error) { return l.programs("", kinds...) }
 
 // Triggers returns the triggers of a table, sorted by name.
@@ -53,7 +53,7 @@ func (l Loader) Triggers(table Name) ([]Program, error) {
 }
 
 func (l Loader) programs(condition string, kinds ...ddl.Kind) (programs []Program, err error) {
-	wanted := func(k ddl.Kind) bool { return slices.Contains(kinds, k) }
+	wanted := func(k ddl.Kind) bool { return len(kinds) == 0 || slices.Contains(kinds, k) }
 	for _, source := range programSources {
 		if !slices.ContainsFunc(source.kinds, wanted) {
 			continue

@@ -103,8 +103,8 @@ func below(ctx context.Context, conn *sql.Conn, view schema.Name) []schema.Name 
 	return all
 }
 
-// Generated DDL runs on a real server. After each statement, whatever the rule has left in the caches
-// must equal what the server says now, and SHOW CREATE TABLE must describe the same tables.
+// Generated DDL runs on a real server. After each statement, whatever the rule has left in the
+// caches must equal what the server says now, and SHOW CREATE TABLE must describe the same tables.
 func TestCachesFollowServerThroughDDL(t *testing.T) {
 	server := mysqltest.Start(t, mysqltest.Options{Template: mysqltest.Template{InitArgs: []string{"--lower-case-table-names=1"}}})
 	ctx, rng := t.Context(), rand.New(rand.NewPCG(testenv.Seed(t, 1), 0))
@@ -216,6 +216,9 @@ func rulesActAsOnServer(t *testing.T, conn *sql.Conn) {
 			acted := len(must(table.Strings(ctx, conn, "SELECT 1 FROM c WHERE up = 1"))) == 0
 			if keys := must(table.Loader(ctx, conn).ForeignKeys()); len(keys) != 1 || keys[0].Acts() != acted {
 				t.Errorf("%s, %s: the child has changed: %v; got %+v", rule, event, acted, keys)
+			}
+			if acting := must(table.Loader(ctx, conn).ActingReferences()); (len(acting) > 0) != acted {
+				t.Errorf("%s, %s: the child has changed: %v; the keys that act are %+v", rule, event, acted, acting)
 			}
 			must(conn.ExecContext(ctx, "DROP DATABASE r"))
 		}

@@ -15,6 +15,7 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/sqladmin"
 	"github.com/phxsql/phxsql/internal/mysql/table"
 	"github.com/phxsql/phxsql/internal/platform/retry"
+	"github.com/phxsql/phxsql/internal/sql/schema"
 	"github.com/phxsql/phxsql/internal/sql/sqltext"
 )
 
@@ -186,14 +187,22 @@ func (b batch) readIndexes(ctx context.Context) error {
 }
 
 func (b batch) readForeignKeys(ctx context.Context) error {
-	var name string
-	return b.each(ctx, `SELECT unique_constraint_schema, referenced_table_name, COALESCE(unique_constraint_name, '')
-		FROM information_schema.referential_constraints WHERE unique_constraint_schema IN (%s) AND referenced_table_name IN (%s)`,
-		[]any{&name}, func(t *inspected) {
+	var parents []schema.Name
+	for _, name := range slices.SortedFunc(maps.Keys(b.byName), byName) {
+		parents = append(parents, schema.Name{Schema: name.Schema, Name: name.Table})
+	}
+	if parents == nil {
+		return nil
+	}
+	keys, err := table.Loader(ctx, b.conn).References(parents...)
+	for _, k := range keys {
+		if t := b.byName[api.TableName{Schema: k.Parent.Schema, Table: k.Parent.Name}]; t != nil {
 			for _, x := range t.indexes {
-				x.referenced = x.referenced || x.name == name || name == "" // if the server omits the referenced index's name, assume any index
+				x.referenced = x.referenced || x.name == k.ParentIndex || k.ParentIndex == "" // if the server omits the name, assume any index
 			}
-		})
+		}
+	}
+	return err
 }
 
 func (b batch) readPartitions(ctx context.Context) error {

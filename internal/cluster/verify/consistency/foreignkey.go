@@ -7,8 +7,8 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/phxsql/phxsql/internal/mysql/catalog"
 	"github.com/phxsql/phxsql/internal/mysql/table"
+	"github.com/phxsql/phxsql/internal/sql/schema"
 	"github.com/phxsql/phxsql/internal/sql/sqltext"
 )
 
@@ -21,13 +21,13 @@ type orphanTest struct {
 // newOrphanTest builds the expressions for the current definitions of the two tables. A row in
 // which any column of the key is NULL needs no parent. If the parent table is missing, all other
 // rows are orphans.
-func newOrphanTest(ctx context.Context, s Session, k catalog.ForeignKey, child table.Definition) (orphanTest, error) {
+func newOrphanTest(ctx context.Context, s Session, k schema.ForeignKey, child table.Definition) (orphanTest, error) {
 	alias := "parent"
 	if strings.EqualFold(k.Child.Name, alias) { // the alias would hide the child table
 		alias = "referenced"
 	}
 	parent, err := table.Describe(ctx, s, k.Parent)
-	hasParent := !errors.Is(err, table.ErrNotFound)
+	hasParent := !errors.Is(err, schema.ErrNotFound)
 	if hasParent && err != nil {
 		return orphanTest{}, err
 	}

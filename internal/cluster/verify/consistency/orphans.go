@@ -8,11 +8,11 @@ import (
 	"time"
 
 	"github.com/phxsql/phxsql/internal/admin/api"
-	"github.com/phxsql/phxsql/internal/mysql/catalog"
 	"github.com/phxsql/phxsql/internal/mysql/table"
 	"github.com/phxsql/phxsql/internal/mysql/wire"
 	"github.com/phxsql/phxsql/internal/platform/retry"
 	"github.com/phxsql/phxsql/internal/platform/rowdata"
+	"github.com/phxsql/phxsql/internal/sql/schema"
 )
 
 // An orphan is a row whose foreign key has no parent row. All members have the same orphans, so
@@ -61,37 +61,37 @@ type orphanSearch struct {
 
 // foreignKeys returns the foreign keys of the tables in a schema, or in all schemas if the name is
 // empty.
-func (s orphanSearch) foreignKeys(ctx context.Context, schema string) ([]catalog.ForeignKey, error) {
-	if schema == "" {
-		return catalog.ForeignKeys(ctx, s.session)
+func (s orphanSearch) foreignKeys(ctx context.Context, database string) ([]schema.ForeignKey, error) {
+	if database == "" {
+		return table.Loader(ctx, s.session).ForeignKeys()
 	}
 	// With lower_case_table_names, the stored name can differ from the given one.
-	stored, err := table.Strings(ctx, s.session, "SELECT schema_name FROM information_schema.schemata WHERE schema_name = ?", schema)
+	stored, err := table.Strings(ctx, s.session, "SELECT schema_name FROM information_schema.schemata WHERE schema_name = ?", database)
 	if err != nil {
 		return nil, err
 	}
 	if len(stored) == 0 {
-		return nil, api.NotFound("unknown_schema", fmt.Sprintf("there is no database %q", schema), "check the name; it can be case-sensitive")
+		return nil, api.NotFound("unknown_schema", fmt.Sprintf("there is no database %q", database), "check the name; it can be case-sensitive")
 	}
-	keys, err := catalog.ForeignKeys(ctx, s.session)
-	return slices.DeleteFunc(keys, func(k catalog.ForeignKey) bool {
+	keys, err := table.Loader(ctx, s.session).ForeignKeys()
+	return slices.DeleteFunc(keys, func(k schema.ForeignKey) bool {
 		return !slices.ContainsFunc(stored, func(row []string) bool { return row[0] == k.Child.Schema })
 	}), err
 }
 
-func (s orphanSearch) run(ctx context.Context, schema string, send func(api.ForeignKeyCheck) error) error {
-	keys, err := s.foreignKeys(ctx, schema)
+func (s orphanSearch) run(ctx context.Context, database string, send func(api.ForeignKeyCheck) error) error {
+	keys, err := s.foreignKeys(ctx, database)
 	if err != nil {
 		return err
 	}
 	for _, k := range keys {
 		result := api.ForeignKeyCheck{
-			Constraint: k.Name, Columns: k.ChildColumns, OnDelete: k.OnDelete,
+			Constraint: k.Name, Columns: k.ChildColumns, OnDelete: string(k.OnDelete),
 			Child:  api.TableName{Schema: k.Child.Schema, Table: k.Child.Name},
 			Parent: api.TableName{Schema: k.Parent.Schema, Table: k.Parent.Name},
 		}
 		switch err := s.check(ctx, k, &result); {
-		case errors.Is(err, errLocked), errors.Is(err, errChanged), errors.Is(err, table.ErrNotFound), wire.IsServerError(err):
+		case errors.Is(err, errLocked), errors.Is(err, errChanged), errors.Is(err, schema.ErrNotFound), wire.IsServerError(err):
 			result.Incomplete = rowdata.Message(err.Error())
 		case err != nil:
 			return fmt.Errorf("search %v for orphans: %w", k.Child, err)
@@ -104,7 +104,7 @@ func (s orphanSearch) run(ctx context.Context, schema string, send func(api.Fore
 }
 
 // check adds the findings in all chunks of a foreign key's child table to the result.
-func (s orphanSearch) check(ctx context.Context, k catalog.ForeignKey, result *api.ForeignKeyCheck) error {
+func (s orphanSearch) check(ctx context.Context, k schema.ForeignKey, result *api.ForeignKeyCheck) error {
 	var chunker *table.Chunker
 	var test orphanTest
 	err := s.read(ctx, k, func() (err error) {
@@ -140,7 +140,7 @@ func (s orphanSearch) check(ctx context.Context, k catalog.ForeignKey, result *a
 
 // read calls f, which queries a foreign key's tables. It yields to DDL on either table, and then
 // calls f again.
-func (s orphanSearch) read(ctx context.Context, k catalog.ForeignKey, f func() error) error {
+func (s orphanSearch) read(ctx context.Context, k schema.ForeignKey, f func() error) error {
 	done, err := retry.Within(ctx, s.lockWait, 10*lockPoll, func() (bool, error) {
 		err := s.session.read(ctx, Table(k.Child), func() error { return s.session.read(ctx, Table(k.Parent), f) })
 		if errors.Is(err, errLocked) || wire.HasCode(err, wire.CodeLockWaitTimeout) {

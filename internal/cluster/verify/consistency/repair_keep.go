@@ -134,7 +134,7 @@ func matching(stored []table.Column, columns []int, rows []table.Row) string {
 // uniqueIndexes returns the key parts of each unique index, as positions in the list of stored
 // columns. The position is -1 for a key part that is not a whole stored column.
 func (r *repair) uniqueIndexes(ctx context.Context) (indexes [][]int, err error) {
-	keys, err := table.Keys(ctx, r.s, r.local.Name)
+	keys, err := table.Loader(ctx, r.s).UniqueKeys(r.local.Name)
 	stored := r.local.Stored()
 	for _, key := range keys {
 		var positions []int

@@ -10,6 +10,7 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/table"
 	"github.com/phxsql/phxsql/internal/mysql/wire"
 	"github.com/phxsql/phxsql/internal/platform/retry"
+	"github.com/phxsql/phxsql/internal/sql/schema"
 )
 
 const (
@@ -142,7 +143,7 @@ func (c *roundBuilder) nextChunk(ctx context.Context) (chunk Chunk, rows int, er
 // read makes one attempt to find the chunk at the cursor; see nextChunk.
 func (c *roundBuilder) read(ctx context.Context) (chunk Chunk, rows int, err error) {
 	if c.table == nil || Table(c.table.Name) != c.from.Table {
-		if c.table, err = table.NewChunker(ctx, c.session, table.Name(c.from.Table), table.AnyKey); errors.Is(err, table.ErrNotFound) {
+		if c.table, err = table.NewChunker(ctx, c.session, table.Name(c.from.Table), table.AnyKey); errors.Is(err, schema.ErrNotFound) {
 			return Chunk{}, 0, nil
 		} else if err != nil {
 			return Chunk{}, 0, err

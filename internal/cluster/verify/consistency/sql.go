@@ -10,6 +10,7 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/catalog"
 	"github.com/phxsql/phxsql/internal/mysql/diagnostics"
 	"github.com/phxsql/phxsql/internal/mysql/table"
+	"github.com/phxsql/phxsql/internal/sql/schema"
 	"github.com/phxsql/phxsql/internal/sql/sqltext"
 )
 
@@ -65,7 +66,7 @@ func estimate(ctx context.Context, server Database) (int64, error) {
 // columns.
 func describe(ctx context.Context, s Session, t Table) (table.Definition, error) {
 	d, err := table.Describe(ctx, s, table.Name(t))
-	if errors.Is(err, table.ErrNotFound) {
+	if errors.Is(err, schema.ErrNotFound) {
 		return d, nil
 	}
 	return d, err

@@ -6,7 +6,9 @@ import (
 	"strings"
 
 	"github.com/phxsql/phxsql/internal/mysql/sqladmin"
+	"github.com/phxsql/phxsql/internal/mysql/table"
 	"github.com/phxsql/phxsql/internal/proxy"
+	"github.com/phxsql/phxsql/internal/sql/ddl"
 	"github.com/phxsql/phxsql/internal/sql/sqltext"
 	"github.com/phxsql/phxsql/internal/sql/syntax"
 )
@@ -100,7 +102,8 @@ func (m *Master) forgetProcedures() {
 	m.changes++
 }
 
-// readProcedures caches sqladmin.Inspector.ProceduresWithDDL.
+// readProcedures returns the procedures whose bodies contain ALTER or CREATE, or a word with which
+// they can reach other SQL or provide a part of an ALTER TABLE. It caches the result.
 func (m *Master) readProcedures(ctx context.Context) (procedures, error) {
 	m.mu.Lock()
 	cached, changes := m.procedures, m.changes
@@ -108,9 +111,15 @@ func (m *Master) readProcedures(ctx context.Context) (procedures, error) {
 	if cached != nil {
 		return cached, nil
 	}
-	bodies, err := m.o.Server.ProceduresWithDDL(ctx)
+	stored, err := table.Loader(ctx, m.o.Server.DB()).Programs(ddl.Procedure)
 	if err != nil {
 		return nil, err
+	}
+	var bodies []sqladmin.ObjectText
+	for _, p := range stored {
+		if p.Name.Schema != "mysql" && containsAny(p.Body, "alter", "create", "call", "execute", "auto_increment", "serial") {
+			bodies = append(bodies, sqladmin.ObjectText{Schema: p.Name.Schema, Name: p.Name.Name, Text: p.Body})
+		}
 	}
 	all := proceduresOf(bodies)
 	m.mu.Lock()

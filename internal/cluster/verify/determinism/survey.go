@@ -42,6 +42,15 @@ var abilityWords = map[ability][]string{
 	runDynamicSQL: {"execute", "session_track_", "javascript"},
 }
 
+func abilitiesOf(text string) (found ability) {
+	for one, words := range abilityWords {
+		if containsAny(text, words...) {
+			found |= one
+		}
+	}
+	return found
+}
+
 // storedPrograms describes all stored programs that have existed since a point in time.
 type storedPrograms struct {
 	known     bool // the survey has ended
@@ -121,14 +130,14 @@ func (a *Amender) readSurvey(ctx context.Context) error {
 }
 
 func (a *Amender) readPrograms(ctx context.Context) error {
+	all, err := table.Loader(ctx, a.m.o.Server.DB()).Programs(ddl.Procedure, ddl.Function, ddl.Trigger)
+	if err != nil {
+		return err
+	}
 	var found ability
-	for one, words := range abilityWords {
-		mentioned, err := a.m.o.Server.ProgramsMention(ctx, words...)
-		if err != nil {
-			return err
-		}
-		if mentioned {
-			found |= one
+	for _, p := range all {
+		if ofAgent := p.Name.Schema == "mysql" && strings.HasPrefix(p.Name.Name, "phxsql"); !ofAgent {
+			found |= abilitiesOf(p.Language) | abilitiesOf(p.Body)
 		}
 	}
 	c := a.catalog
@@ -145,7 +154,7 @@ func (a *Amender) readTraits(ctx context.Context, name table.Name) (*traits, err
 	if err != nil {
 		return nil, err
 	}
-	t := parseTraits(name.Name, definition)
+	t := parseTraits(name, definition)
 	if t.zoned {
 		a.catalog.noteZoned(name.Name)
 	}
@@ -158,11 +167,7 @@ func (a *Amender) noteStatement(q queryevent.Query, d ddl.Statement) {
 	a.definitions.forget(q.Change(), addsTraits(d, q.Text, q.Mode))
 	var found ability
 	if d.Unknown || d.Kind == ddl.Procedure || d.Kind == ddl.Function || d.Kind == ddl.Trigger {
-		for one, words := range abilityWords {
-			if containsAny(q.Text, words...) {
-				found |= one
-			}
-		}
+		found = abilitiesOf(q.Text)
 	}
 	c := a.catalog
 	c.mu.Lock()

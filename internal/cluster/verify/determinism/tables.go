@@ -24,7 +24,7 @@ type baseTable struct {
 	zoned bool // an expression depends on the time zone
 	// keyless lists the columns of a table that has a JSON column and no key. It is nil for other
 	// tables.
-	keyless []rowsafety.Column
+	keyless []schema.Column
 }
 
 // tableCache holds what the guard has read from the data dictionary, and what it has concluded. It
@@ -200,7 +200,8 @@ func (m *Master) basesOf(ctx context.Context, name table.Name) ([]baseTable, err
 }
 
 func parseBaseTable(name table.Name, definition string) baseTable {
-	t := baseTable{name: name, keyless: rowsafety.KeylessWithJSON(sqltext.Tokenize(definition, storedMode(definition)))}
+	parsed, _ := schema.ParseTable(name, sqltext.Tokenize(definition, storedMode(definition)))
+	t := baseTable{name: name, keyless: rowsafety.KeylessWithJSON(parsed)}
 	_, t.zoned = table.ZoneDependence(definition)
 	return t
 }

@@ -2,8 +2,7 @@ package determinism
 
 import (
 	"context"
-	"regexp"
-	"strings"
+	"slices"
 	"sync/atomic"
 	"unicode"
 	"unicode/utf8"
@@ -23,13 +22,14 @@ type traits struct {
 	recursive  bool // a foreign key refers to the table itself
 }
 
-var descendingKey = regexp.MustCompile(`\n  (PRIMARY|UNIQUE) KEY .* DESC[,)]`)
-
-func parseTraits(name, definition string) (t traits) {
+func parseTraits(name table.Name, definition string) (t traits) {
 	_, t.zoned = table.ZoneDependence(definition)
-	t.fullText = strings.Contains(definition, "\n  FULLTEXT KEY `")
-	t.descending = descendingKey.MatchString(definition)
-	t.recursive = strings.Contains(definition, " REFERENCES "+sqltext.Name(name)+" (")
+	parsed, _ := schema.ParseTable(name, sqltext.Tokenize(definition, storedMode(definition)))
+	for _, x := range parsed.Indexes {
+		t.fullText = t.fullText || x.FullText
+		t.descending = t.descending || (x.Unique && slices.ContainsFunc(x.Parts, func(p schema.KeyPart) bool { return p.Descending }))
+	}
+	t.recursive = slices.ContainsFunc(parsed.Parents(), schema.Pattern(name).Matches)
 	return t
 }
 

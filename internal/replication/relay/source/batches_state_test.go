@@ -10,6 +10,7 @@ import (
 	"github.com/phxsql/phxsql/internal/harness/testenv"
 	"github.com/phxsql/phxsql/internal/mysql/table"
 	"github.com/phxsql/phxsql/internal/mysql/tabledef"
+	"github.com/phxsql/phxsql/internal/sql/schema"
 )
 
 // statementStateCases have results that depend on state which MySQL resets only at the end of a row
@@ -160,7 +161,7 @@ func (b *batchRig) checkTableKinds() {
 			}
 		}
 	}
-	if _, err := b.follower.Replica.ShowCreate(b.ctx, table.Name{Schema: "b", Name: "PLAIN"}); !errors.Is(err, table.ErrNotFound) {
+	if _, err := b.follower.Replica.ShowCreate(b.ctx, table.Name{Schema: "b", Name: "PLAIN"}); !errors.Is(err, schema.ErrNotFound) {
 		b.t.Errorf("a missing table: %v", err)
 	}
 }

@@ -11,6 +11,7 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/table"
 	"github.com/phxsql/phxsql/internal/mysql/tabledef"
 	"github.com/phxsql/phxsql/internal/platform/telemetry"
+	"github.com/phxsql/phxsql/internal/sql/schema"
 )
 
 const (
@@ -116,7 +117,7 @@ func (f *definitions) variableColumns(t *rowevent.Table) ([]string, error) {
 			found, err = f.cache.ReadDefinition(tabledef.Query(ctx, f.d.s.o.Tables, requiredTimeout), name)
 			return err
 		})
-		if err != nil && !errors.Is(err, table.ErrNotFound) {
+		if err != nil && !errors.Is(err, schema.ErrNotFound) {
 			return nil, err
 		}
 	}
