@@ -163,7 +163,8 @@ func (f *systemFinder) statement(s *syntax.Statement, defaultSchema string) {
 			f.add(strings.ToUpper(verb), schema.Name{Schema: systemschema.Name, Name: "component"},
 				"components other than validate_password are not supported; for an audit log, set access_log.enabled")
 		case s.Begins(verb, "plugin"):
-			f.add(strings.ToUpper(verb), schema.Name{Schema: systemschema.Name, Name: "plugin"}, "each node loads the plugins in its engine.options.plugin_load_add")
+			f.add(strings.ToUpper(verb), schema.Name{Schema: systemschema.Name, Name: "plugin"},
+				"each node loads the plugins in its engine.options.plugin_load_add")
 		}
 	}
 	f.changes = append(f.changes, systemschema.Definitions(s, defaultSchema)...)

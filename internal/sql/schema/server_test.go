@@ -211,7 +211,8 @@ func rulesActAsOnServer(t *testing.T, conn *sql.Conn) {
 	for _, rule := range []schema.Rule{schema.NoAction, schema.Restrict, schema.SetDefault, schema.Cascade, schema.SetNull} {
 		for _, event := range []string{"DELETE FROM p", "UPDATE p SET id = 3"} {
 			must(0, table.Exec(ctx, conn, "CREATE DATABASE r", "USE r", "CREATE TABLE p (id INT PRIMARY KEY)", "INSERT INTO p VALUES (1), (2)",
-				fmt.Sprintf("CREATE TABLE c (up INT DEFAULT 2, FOREIGN KEY (up) REFERENCES p (id) ON DELETE %s ON UPDATE %[1]s)", rule), "INSERT INTO c VALUES (1)"))
+				fmt.Sprintf("CREATE TABLE c (up INT DEFAULT 2, FOREIGN KEY (up) REFERENCES p (id) ON DELETE %s ON UPDATE %[1]s)", rule),
+				"INSERT INTO c VALUES (1)"))
 			_, _ = conn.ExecContext(ctx, event+" WHERE id = 1") // some rules refuse it
 			acted := len(must(table.Strings(ctx, conn, "SELECT 1 FROM c WHERE up = 1"))) == 0
 			if keys := must(table.Loader(ctx, conn).ForeignKeys()); len(keys) != 1 || keys[0].Acts() != acted {

@@ -147,7 +147,9 @@ func (l Loader) indexes(name Name, condition string) (indexes []Index, err error
 		i := slices.IndexFunc(indexes, func(x Index) bool { return x.Name == r[0] })
 		if i < 0 {
 			i = len(indexes)
-			indexes = append(indexes, Index{Name: r[0], Unique: r[1] == "0", FullText: r[2] == "FULLTEXT", Spatial: r[2] == "SPATIAL", Visible: r[3] == sqlTrue})
+			indexes = append(indexes, Index{
+				Name: r[0], Unique: r[1] == "0", FullText: r[2] == "FULLTEXT", Spatial: r[2] == "SPATIAL", Visible: r[3] == sqlTrue,
+			})
 		}
 		part := KeyPart{Column: r[4], Descending: r[5] == "D", Nullable: r[6] == "YES" || r[4] == ""}
 		if !indexes[i].Spatial {
