@@ -230,7 +230,7 @@ test-drivers: ## Go, Node.js, Python, PHP and Java pools across switchovers and 
 test-connecting: ## the examples of the page Connecting while nodes fail; needs root, HAProxy and the drivers of test-drivers
 	$(GO_ENV) $(GO) test ./test/drivers -count=1 -v -timeout 40m -connecting -connector-j '$(CONNECTOR_J)' -connector-python '$(CONNECTOR_PYTHON)' $(TEST_FLAGS)
 
-test-libraries: ## services and migrations with real libraries, with a change of master before each command; needs Python, Node.js, Java, Maven
+test-libraries: ## services and migrations with real libraries, with a change of master before each command; needs Python, Node.js, Java, Maven, Rails
 	$(GO_ENV) $(GO) test ./test/libraries -count=1 -v -timeout 2h -programs . $(TEST_FLAGS)
 
 test-readers: ## Debezium, Flink CDC, Canal and python-mysql-replication through 30 faults; needs root, Python, Java, Maven

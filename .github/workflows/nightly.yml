@@ -58,6 +58,7 @@ jobs:
           - target: test-deploy
             packages: systemd-container debootstrap
           - target: test-libraries
+            packages: ruby-activerecord ruby-mysql2
             toolchains: true
           - target: test-readers
             toolchains: true

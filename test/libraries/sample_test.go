@@ -39,7 +39,8 @@ func TestSample(t *testing.T) {
 		testenv.RunBy(t, "test-libraries-sample")
 	}
 	c := startServiceCluster(t)
-	s := openSuite(t, credentials{c.User, c.Password}, func(name string) bool {
+	sampled := slices.DeleteFunc(selectedLanguages(t), func(l language) bool { return l.dir != "python" && l.dir != "java" })
+	s := openSuite(t, credentials{c.User, c.Password}, sampled, func(name string) bool {
 		_, ok := sample[name]
 		return ok
 	})

@@ -14,6 +14,7 @@ import (
 // The kinds of programs that are compared with a stock server.
 const (
 	kindService   = "service"
+	kindExclusive = "exclusive"
 	kindCursor    = "cursor"
 	kindMigration = "migration"
 )
@@ -27,12 +28,9 @@ type service struct {
 	reference
 }
 
-// startServices starts the runners of the languages that have a schema, and returns their selected programs.
-func startServices(t *testing.T, account credentials, selected func(name string) bool) (services []*service, databases []*database) {
-	for _, l := range selectedLanguages(t) {
-		if !fixture.Exists(l.path("schema.sql")) {
-			continue
-		}
+// startServices starts the runners of languages, and returns their selected programs.
+func startServices(t *testing.T, account credentials, languages []language, selected func(name string) bool) (services []*service, databases []*database) {
+	for _, l := range languages {
 		d := readDatabase(t, l)
 		databases = append(databases, d)
 		r := startRunnerAs(t, account, l)
@@ -41,7 +39,7 @@ func startServices(t *testing.T, account credentials, selected func(name string)
 				continue
 			}
 			parts := strings.Split(name, "/")
-			if len(parts) != 4 || !slices.Contains([]string{kindService, kindCursor, kindMigration}, parts[0]) {
+			if len(parts) != 4 || !slices.Contains([]string{kindService, kindExclusive, kindCursor, kindMigration}, parts[0]) {
 				t.Fatalf("%s is not of the form KIND/LIBRARY/SETTINGS/NAME", name)
 			}
 			services = append(services, &service{name: name, kind: parts[0], library: parts[1], settings: parts[2], runner: r, database: d})
@@ -53,11 +51,12 @@ func startServices(t *testing.T, account credentials, selected func(name string)
 // serviceRun is one run of a service, with a tenant of its own.
 type serviceRun struct {
 	*service
-	tenant int
-	relay  *relay
-	await  func() outcome
-	told   outcome
-	stored state
+	database *database // the service's, or a copy for an exclusive run
+	tenant   int
+	relay    *relay
+	await    func() outcome
+	told     outcome
+	stored   state
 }
 
 // tenants creates runs with unique tenants.
@@ -69,7 +68,13 @@ type tenants struct {
 // newRun returns a run whose relay still lacks a target.
 func (n *tenants) newRun(s *service) *serviceRun {
 	n.last++
-	return &serviceRun{service: s, tenant: n.last, relay: &relay{certificate: n.certificate}}
+	x := &serviceRun{service: s, database: s.database, tenant: n.last, relay: &relay{certificate: n.certificate}}
+	if s.kind == kindExclusive {
+		own := *s.database
+		own.name = fmt.Sprintf("exclusive_%d", x.tenant)
+		x.database = &own
+	}
+	return x
 }
 
 func (x *serviceRun) start(t *testing.T, target string) {
@@ -116,8 +121,11 @@ func numbered(commands []string) string {
 // prepare creates the initial data of runs.
 func (s store) prepare(t *testing.T, runs []*serviceRun) {
 	for _, x := range runs {
-		if x.kind == kindMigration {
+		switch x.kind {
+		case kindMigration:
 			s.exec(t, "CREATE DATABASE "+migrationDatabase(x.tenant))
+		case kindExclusive:
+			s.create(t, x.database)
 		}
 	}
 	for d, tenants := range tenantsByDatabase(runs) {
@@ -125,7 +133,7 @@ func (s store) prepare(t *testing.T, runs []*serviceRun) {
 	}
 }
 
-// collect reads what runs have stored, and drops the databases of migrations.
+// collect reads what runs have stored, resolves the IDs in their results, and drops their own databases.
 func (s store) collect(t *testing.T, runs []*serviceRun) {
 	states := map[*database]map[int]state{}
 	for d, tenants := range tenantsByDatabase(runs) {
@@ -135,9 +143,13 @@ func (s store) collect(t *testing.T, runs []*serviceRun) {
 	}
 	for _, x := range runs {
 		x.stored = states[x.database][x.tenant]
-		if x.kind == kindMigration {
+		x.told.detail = s.resolveIDs(t, x.database, x.tenant, x.told.detail)
+		switch x.kind {
+		case kindMigration:
 			x.stored = s.readMigration(t, x.tenant)
 			s.exec(t, "DROP DATABASE "+migrationDatabase(x.tenant))
+		case kindExclusive:
+			s.exec(t, "DROP DATABASE "+x.database.name)
 		}
 	}
 }

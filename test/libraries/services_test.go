@@ -26,12 +26,12 @@ func TestServicesNoticeNoChangeOfMaster(t *testing.T) {
 	}
 	selected := func(name string) bool { return matches(t, programPattern, name) }
 	if *onlyCalm {
-		s := openSuite(t, credentials{"app", rand.Text()}, selected)
+		s := openSuite(t, credentials{"app", rand.Text()}, selectedLanguages(t), selected)
 		s.printReferences()
 		return
 	}
 	c := startServiceCluster(t)
-	s := openSuite(t, credentials{c.User, c.Password}, selected)
+	s := openSuite(t, credentials{c.User, c.Password}, selectedLanguages(t), selected)
 	s.moveTo(t, c)
 	s.playRounds(t, allChanges, s.pauses())
 	s.results.require(t, 99)
@@ -52,9 +52,9 @@ type suite struct {
 }
 
 // openSuite records the references of the selected programs.
-func openSuite(t *testing.T, account credentials, selected func(name string) bool) *suite {
+func openSuite(t *testing.T, account credentials, languages []language, selected func(name string) bool) *suite {
 	s := &suite{tenants: tenants{certificate: selfSignedCertificate(t)}}
-	s.services, s.databases = startServices(t, account, selected)
+	s.services, s.databases = startServices(t, account, languages, selected)
 	if len(s.services) == 0 {
 		t.Skipf("no service or migration matches %q", *programPattern)
 	}
@@ -88,6 +88,9 @@ func (s *suite) moveTo(t *testing.T, c *drill.Cluster) {
 	s.store = store{fixture.OpenAs(t, c.Nodes[0].RW, c.User, c.Password)}
 	for _, d := range s.databases {
 		s.store.create(t, d)
+	}
+	if slices.ContainsFunc(s.databases, func(d *database) bool { return d.data == shop }) {
+		s.store.createNeighbor(t)
 	}
 	s.keep(t, "without a change of master", func(x *serviceRun) error { return x.repeat(t, s.store, c.Nodes[0].RW) })
 }
@@ -153,8 +156,10 @@ func (s *suite) playBatch(t *testing.T, c change, pauses []pause) {
 		runs = append(runs, x)
 	}
 	s.store.prepare(t, runs)
+	others := startWriters(t, s.store, runs)
 	master := s.awaitHealthy(t)
 	startUntilPaused(t, runs, c.clientNodes(s.cluster, master))
+	others.writeDuringPause(t)
 
 	s.awaitHealthy(t) // a follower that lags would prolong the change
 	changed := time.Now()
@@ -163,11 +168,13 @@ func (s *suite) playBatch(t *testing.T, c change, pauses []pause) {
 		c.replace(t, s.cluster, master)
 	} else {
 		c.replace(t, s.cluster, master)
+		others.competeForIDs(t)
 		close(resume)
 	}
 	for _, x := range runs {
 		x.finish()
 	}
+	others.finish(t)
 
 	harm, err := api.ListInterruptedSessions.Call(t.Context(), s.cluster.API(), api.HarmQuery{Last: time.Since(changed)})
 	fixture.NoError(t, err)

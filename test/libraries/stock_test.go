@@ -47,7 +47,7 @@ func (s stockServer) record(t *testing.T, x *serviceRun) error {
 	}
 	x.runCalmly(t, s.store, s.addr)
 	x.reference = reference{commands: x.relay.sent(), result: x.told.detail, before: before, final: x.stored}
-	if x.told.word != "done" || len(x.commands) == 0 {
+	if x.told.word != "done" || len(x.commands) == 0 || markedID.MatchString(x.result) {
 		return fmt.Errorf("%s %s\nIt has sent:\n%s", x.told.word, x.told.detail, numbered(x.commands))
 	}
 	return nil

@@ -5,6 +5,7 @@ import (
 	"database/sql"
 	"fmt"
 	"os"
+	"path/filepath"
 	"regexp"
 	"slices"
 	"strconv"
@@ -26,15 +27,17 @@ type state []string
 // database is a language's database, which the tenants of its services share.
 type database struct {
 	name   string
+	data   string // the directory of testdata that defines it
 	schema []string
 	seed   []string
-	rows   string // the query that selectRows returns
+	rows   string // the query that selectRows returns, with placeholders for the name and for the range of tenants
 }
 
 var statementSeparator = regexp.MustCompile(`(?m)^;;$`)
 
 func readDatabase(t *testing.T, l language) *database {
-	return &database{name: l.dir, schema: readStatements(t, l.path("schema.sql")), seed: readStatements(t, l.path("seed.sql"))}
+	read := func(file string) []string { return readStatements(t, filepath.Join("testdata", l.data, file)) }
+	return &database{name: l.dir, data: l.data, schema: read("schema.sql"), seed: read("seed.sql")}
 }
 
 func readStatements(t *testing.T, file string) (statements []string) {
@@ -78,9 +81,12 @@ func (s store) seed(t *testing.T, d *database, tenants []int) {
 
 // selectRows returns a query for the tenant and the description of each row in a database, or "" if it has no table.
 // Of a column that varies between equal runs, the description only says whether it is NULL.
+// Of a column that refers to a table, it has the name of that row, if the row is the same tenant's.
+// The query has {database} in place of the database's name.
 func (s store) selectRows(ctx context.Context, schema, tenantColumn, condition string) (string, error) {
 	columns, err := table.Strings(ctx, s.db, `SELECT table_name, column_name, column_comment = 'varies'
-			OR (table_name, column_name) IN (('flyway_schema_history', 'installed_on'), ('flyway_schema_history', 'execution_time'))
+			OR (table_name, column_name) IN (('flyway_schema_history', 'installed_on'), ('flyway_schema_history', 'execution_time'),
+				('ar_internal_metadata', 'created_at'), ('ar_internal_metadata', 'updated_at')), column_comment
 		FROM information_schema.columns WHERE table_schema = ? AND column_name <> ? ORDER BY table_name, ordinal_position`, schema, tenantColumn)
 	var tables []string
 	values := map[string][]string{}
@@ -91,13 +97,16 @@ func (s store) selectRows(ctx context.Context, schema, tenantColumn, condition s
 		if varies {
 			value += " IS NOT NULL"
 		}
+		if parent, ok := strings.CutPrefix(c[3], "refers to "); ok {
+			value = fmt.Sprintf("'%s', (SELECT p.name FROM {database}.%s p WHERE p.id = t.%[1]s AND p.tenant = t.tenant)", column, parent)
+		}
 		tables = append(tables, name)
 		values[name] = append(values[name], value)
 	}
 	var queries []string
 	for _, name := range slices.Compact(tables) {
-		queries = append(queries, fmt.Sprintf("SELECT %s, CONCAT('%s ', JSON_OBJECT(%s)) FROM %s.`%[2]s` WHERE %[5]s",
-			tenantColumn, name, strings.Join(values[name], ", "), schema, condition))
+		queries = append(queries, fmt.Sprintf("SELECT %s, CONCAT('%s ', JSON_OBJECT(%s)) FROM {database}.`%[2]s` t WHERE %[4]s",
+			tenantColumn, name, strings.Join(values[name], ", "), condition))
 	}
 	return strings.Join(queries, " UNION ALL "), err
 }
@@ -111,7 +120,8 @@ func (s store) inspect(t *testing.T, d *database) {
 
 // readTenants returns the committed states of a range of tenants.
 func (s store) readTenants(ctx context.Context, d *database, first, last int) (map[int]state, error) {
-	rows, err := table.Strings(ctx, s.db, strings.ReplaceAll(d.rows, "{range}", fmt.Sprintf("%d AND %d", first, last)))
+	query := strings.NewReplacer("{database}", d.name, "{range}", fmt.Sprintf("%d AND %d", first, last)).Replace(d.rows)
+	rows, err := table.Strings(ctx, s.db, query)
 	if err != nil {
 		return nil, err
 	}
@@ -127,6 +137,25 @@ func (s store) readTenants(ctx context.Context, d *database, first, last int) (m
 		slices.Sort(lines)
 	}
 	return states, nil
+}
+
+// markedID matches an ID in a result, with its table.
+var markedID = regexp.MustCompile(`\bid\((\w+), (\d+)\)`)
+
+// resolveIDs replaces each ID in a result with the name of the tenant's row that has it. Results
+// are then equal if their IDs stand for the same rows. The ID of a missing row, or of another
+// tenant's, stays.
+func (s store) resolveIDs(t *testing.T, d *database, tenant int, result string) string {
+	return markedID.ReplaceAllStringFunc(result, func(marked string) string {
+		parts := markedID.FindStringSubmatch(marked)
+		name, id := parts[1], parts[2]
+		rows, err := table.Strings(t.Context(), s.db, fmt.Sprintf("SELECT name FROM %s.%s WHERE id = %s AND tenant = %d", d.name, name, id, tenant))
+		fixture.NoError(t, err)
+		if len(rows) == 0 {
+			return marked
+		}
+		return name + ":" + rows[0][0]
+	})
 }
 
 // nextID matches the table option that depends on how many IDs were reserved.
@@ -151,7 +180,7 @@ func (s store) readMigration(t *testing.T, tenant int) (lines state) {
 	selectRows, err := s.selectRows(t.Context(), schema, "0", "TRUE")
 	fixture.NoError(t, err)
 	if selectRows != "" {
-		for _, row := range query(selectRows) {
+		for _, row := range query(strings.ReplaceAll(selectRows, "{database}", schema)) {
 			lines = append(lines, row[1])
 		}
 	}

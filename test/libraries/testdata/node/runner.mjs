@@ -1,4 +1,4 @@
-// Runs the programs of the modules in libraries/. The Go package's comment describes the protocol.
+// Runs the programs of the modules in libraries/ and services/. The Go package's comment describes the protocol.
 import { readdirSync } from "node:fs";
 import { basename } from "node:path";
 import { createInterface } from "node:readline";
@@ -38,17 +38,29 @@ class Transfer {
   }
 }
 
-async function run(program, port, account) {
+async function runTransfer(program, port, account) {
   const [library, style] = program.split("/");
-  const transfer = new Transfer(style, Number(port), Number(account));
+  const transfer = new Transfer(style, port, account);
+  await modules.get(library).run(transfer);
+  return transfer.charged ? "charged" : "committed";
+}
+
+async function runService(program, port, tenant) {
+  const [kind] = program.split("/");
+  const database = kind === "service" ? "node" : `${kind}_${tenant}`;
+  const key = (number) => String(tenant * 1000 + number); // the ID of a row in seed.sql
+  const seen = await services.get(program)({ port, user: process.env.DB_USER, password: process.env.DB_PASSWORD, database, tenant, key });
+  return `done ${JSON.stringify(seen)}`;
+}
+
+async function run(program, port, number) {
   let outcome;
   try {
-    await modules.get(library).run(transfer);
-    outcome = transfer.charged ? "charged" : "committed";
+    outcome = await (services.has(program) ? runService : runTransfer)(program, Number(port), Number(number));
   } catch (error) {
     outcome = `failed ${JSON.stringify(String(error))}`;
   }
-  process.stdout.write(`${account} ${outcome}\n`);
+  process.stdout.write(`${number} ${outcome}\n`);
 }
 
 console.log = console.error; // libraries must not write to the protocol's stream
@@ -56,8 +68,13 @@ const modules = new Map();
 for (const file of readdirSync("libraries")) {
   modules.set(basename(file, ".mjs"), await import(`./libraries/${file}`));
 }
-const programs = [...modules.keys()].flatMap((library) => styles.map((style) => `${library}/${style}`));
-process.stdout.write(`${programs.join(" ")}\n`);
+const services = new Map();
+for (const file of readdirSync("services")) {
+  const { programs } = await import(`./services/${file}`);
+  programs.forEach((program, name) => services.set(name, program));
+}
+const transfers = [...modules.keys()].flatMap((library) => styles.map((style) => `${library}/${style}`));
+process.stdout.write(`${[...transfers, ...services.keys()].join(" ")}\n`);
 for await (const line of createInterface({ input: process.stdin })) {
   run(...line.split(" "));
 }

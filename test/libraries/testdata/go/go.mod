@@ -1,0 +1,17 @@
+module libraries
+
+go 1.27.0
+
+require (
+	github.com/golang-migrate/migrate/v4 v4.20.1
+	gorm.io/driver/mysql v1.6.1
+	gorm.io/gorm v1.31.2
+)
+
+require (
+	filippo.io/edwards25519 v1.2.0 // indirect
+	github.com/go-sql-driver/mysql v1.11.0 // indirect
+	github.com/jinzhu/inflection v1.0.0 // indirect
+	github.com/jinzhu/now v1.1.5 // indirect
+	golang.org/x/text v0.38.0 // indirect
+)

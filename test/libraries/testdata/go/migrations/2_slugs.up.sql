@@ -1,0 +1,2 @@
+ALTER TABLE teams ADD COLUMN slug VARCHAR(40);
+INSERT INTO teams (name, slug) VALUES ('Red', 'red'), ('Blue', 'blue');
