@@ -55,7 +55,8 @@ func isHarmlessDeclaration(s *syntax.Statement) bool {
 
 // mayCommitOrReturn reports whether a statement, or one in its branches, may end the transaction or send rows.
 func mayCommitOrReturn(s *syntax.Statement) bool {
-	switch t := s.Tokens; {
+	t := s.Tokens
+	switch {
 	case s.Begins("if"):
 		return slices.ContainsFunc(s.Branches, func(b syntax.Branch) bool { return slices.ContainsFunc(b.Body, mayCommitOrReturn) })
 	case s.Kind == syntax.Set:
