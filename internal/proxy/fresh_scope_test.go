@@ -110,7 +110,8 @@ func TestOnlyReadsOfReplicatedDataWaitByDefault(t *testing.T) {
 
 func TestTransactionWaitsUntilItHasSnapshot(t *testing.T) {
 	startFreshNode(t, Reads{Wait: true}, "blank").run(t, []waitStep{
-		{0, "BEGIN", 0}, {0, "SHOW TABLES", 1}, {0, "SELECT UUID()", 1}, {0, "SELECT * FROM missing /* fails */", 1},
+		{0, "BEGIN", 0}, {0, "SHOW TABLES", 1}, {0, "SELECT UUID()", 0}, {0, "SELECT sys.version_major()", 1},
+		{0, "SELECT * FROM missing /* fails */", 1},
 		{0, readK, 1}, {0, readK, 0}, {0, "SHOW CREATE TABLE k", 0}, {0, readK + " FOR SHARE", 1},
 		{0, "BEGIN", 0}, {0, readK, 1}, {0, "COMMIT AND CHAIN", 0}, {0, readK, 1}, {0, "COMMIT", 0}, {0, readK, 1},
 
