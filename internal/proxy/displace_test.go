@@ -75,9 +75,13 @@ func startLimitedNodes(t *testing.T, clauses string, change func(*Options)) limi
 	s := realMysqld(t)
 	defineObject(t, "USER limited@localhost", clauses)
 	s.exec(t, "GRANT SELECT ON t.* TO limited@localhost")
+	admin := openDB(t, s.socket, "root", func(c *mysql.Config) {
+		c.Net, c.Passwd = "unix", ""
+		c.InterpolateParams = true // as in a node; the server cannot prepare a KILL with a parameter
+	})
 	master, other, _ := tlsNodes(t, func(o *Options) {
 		o.SpareSessions = 4
-		o.EndSession = sqladmin.SessionsOf(s.DB).EndAndWait
+		o.EndSession = sqladmin.SessionsOf(admin).EndAndWait
 		o.UserSessions = func(context.Context, string) int { return 1 }
 		o.LocalCredentials = func(ctx context.Context, user string) ([]credential.Account, error) {
 			return account.Credentials(ctx, s.DB, user)
