@@ -39,6 +39,8 @@ type searchGuard struct {
 	// mayYield is set while the server has no prepared XA transaction. The next master would
 	// otherwise restart with that transaction, and get the same suspects.
 	mayYield atomic.Bool
+	// checkedAfter is the last logged statement whose effect the suspects are known to include.
+	checkedAfter atomic.Uint64
 }
 
 // Run notices that suspect tables were rebuilt or dropped, until ctx ends.
@@ -48,9 +50,20 @@ func (g *searchGuard) Run(ctx context.Context) {
 			g.mayYield.Store(false)
 			continue
 		}
-		_, _ = g.db.FullText.Refresh(ctx) // after an error, the tables remain suspect
+		g.refresh(ctx)
 		prepared, err := g.db.Prepared(ctx)
 		g.mayYield.Store(err == nil && len(prepared) == 0)
+	}
+}
+
+// refresh examines the suspects again. After an error, the tables remain suspect.
+func (g *searchGuard) refresh(ctx context.Context) {
+	ctx, cancel := context.WithTimeout(ctx, sqladmin.QueryTimeout)
+	defer cancel()
+	statement := g.journal.LastStatement()
+	current := !g.gateOpen() || g.catchUp(ctx) == nil
+	if _, err := g.db.FullText.Refresh(ctx); err == nil && current {
+		g.checkedAfter.Store(uint64(statement))
 	}
 }
 
@@ -144,13 +157,16 @@ func (g *searchGuard) eventMaySearch() bool {
 }
 
 // Problems reports the suspect tables. A master that has one hands over to a member that has none.
+// After DDL, it first examines them again: an ALTER TABLE rebuilds the table on all members, and a
+// follower may merely have noticed that earlier.
 func (g *searchGuard) Problems() []decide.Problem {
 	suspects := g.db.FullText.Suspects()
 	if len(suspects) == 0 {
 		return nil
 	}
+	current := g.checkedAfter.Load() == uint64(g.journal.LastStatement())
 	return []decide.Problem{{
-		Name: problem.FulltextNotRebuilt, Deprioritized: true, Yield: g.mayYield.Load(),
+		Name: problem.FulltextNotRebuilt, Deprioritized: true, Yield: current && g.mayYield.Load(),
 		Reason: fmt.Sprintf("this member refuses FULLTEXT searches that may miss rows; tables not rebuilt: %d, the first is %v: %v",
 			len(suspects), suspects[0].Table, suspects[0].Reason),
 	}}

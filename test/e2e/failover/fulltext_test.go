@@ -72,4 +72,7 @@ func TestNoSuspectFullTextIndexIsSearched(t *testing.T) {
 		}
 	}
 	awaitRows(t, ctx, c, master.RW, "(SELECT 1) t WHERE @@event_scheduler = 'ON'", "the events stay off")
+	if now := fixture.Master(t, c, ctx); now != master {
+		t.Errorf("the ALTER TABLE has made node %d the master", now.ID)
+	}
 }
