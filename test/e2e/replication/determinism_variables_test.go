@@ -200,6 +200,13 @@ func virtualColumnUsedLater(t *testing.T, c *drill.Cluster) {
 		expectRefusal(t, "INSERT after "+ddl, err, "used.t")
 		execAll(t, ctx, conn, "SET div_precision_increment = DEFAULT", "DROP TABLE t")
 	}
+
+	// Unlike other DDL, CREATE TABLE ... SELECT is logged as a transaction with rows.
+	execAll(t, ctx, conn, "CREATE TABLE t (a INT)", "SET div_precision_increment = 12", "INSERT INTO t VALUES (1)")
+	fixture.NoError(t, c.Exec(ctx, "CREATE TABLE used.filled (a INT, v DOUBLE AS (a / 3), KEY (v)) SELECT 1 AS a"))
+	_, err = conn.ExecContext(ctx, "INSERT INTO filled (a) VALUES (1)")
+	expectRefusal(t, "INSERT after CREATE TABLE ... SELECT", err, "used.filled")
+	fixture.NoError(t, c.Exec(ctx, "DROP DATABASE used"))
 }
 
 // changedGlobalVariable changes div_precision_increment for the cluster, and at once creates a table

@@ -118,6 +118,11 @@ func (m *Master) Observe(s journal.Statement) {
 	if interrupt := m.announce(s.Query, s.GTID); interrupt != nil {
 		go interrupt(context.Background())
 	}
+	m.forgetDependents(s)
+}
+
+// forgetDependents discards the known dependents if a statement may change them.
+func (m *Master) forgetDependents(s journal.Statement) {
 	c := &m.dependents
 	c.mu.Lock()
 	defer c.mu.Unlock()

@@ -62,7 +62,10 @@ type programKey struct {
 
 // ObserveChange removes from the guard's cache what a statement makes outdated. It must be called for
 // each statement in the log, including CREATE TABLE ... SELECT, before any server commits it.
-func (m *Master) ObserveChange(s journal.Statement) { m.tables.observe(s.Query.Change(), s.GTID) }
+func (m *Master) ObserveChange(s journal.Statement) {
+	m.tables.observe(s.Query.Change(), s.GTID)
+	m.forgetDependents(s) // Observe does not see CREATE TABLE ... SELECT
+}
 
 func (c *tableCache) observe(change schema.Change, g gtid.GTID) {
 	if !change.Affects(schema.Redefined) {
