@@ -10,8 +10,7 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/install"
 )
 
-// The long test takes every statement of the suite, and the other a random sample.
-func TestOutlinesAgreeWithServerOnRegressionSuite(t *testing.T) {
+func downloadedTests(t *testing.T) []Test {
 	testenv.OnlyFull(t)
 	suite, err := testtools.FetchRegression(t.Context(), install.Options{Progress: func(l string) { t.Log(l) }})
 	if err != nil {
@@ -21,28 +20,45 @@ func TestOutlinesAgreeWithServerOnRegressionSuite(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if !testenv.Long() {
-		rng := rand.New(rand.NewPCG(testenv.Seed(t, 1), 0))
-		rng.Shuffle(len(tests), func(i, j int) { tests[i], tests[j] = tests[j], tests[i] })
-		tests = tests[:100]
-	}
-	oracle, seen := outlinetest.Start(t), map[string]bool{}
+	return tests
+}
+
+func distinctStatements(t *testing.T, tests []Test) (texts []string) {
+	seen := map[string]bool{}
 	for _, test := range tests {
 		statements, err := test.Statements()
 		if err != nil { // it includes a file whose name is computed
 			continue
 		}
 		for _, text := range statements {
-			if seen[text] {
-				continue
-			}
-			seen[text] = true
-			if difference := oracle.Check(text); difference != "" {
-				t.Errorf("%s: %s: %.600q", test.Name, difference, text)
+			if !seen[text] {
+				seen[text] = true
+				texts = append(texts, text)
 			}
 		}
 	}
-	t.Logf("%d statements, %d accepted, %d with tables compared", len(seen), oracle.Accepted, oracle.Compared)
+	if len(texts) == 0 {
+		t.Fatal("the suite has no statements")
+	}
+	return texts
+}
+
+// The long test takes every statement of the suite, and the other a random sample.
+func TestOutlinesAgreeWithServerOnRegressionSuite(t *testing.T) {
+	tests := downloadedTests(t)
+	if !testenv.Long() {
+		rng := rand.New(rand.NewPCG(testenv.Seed(t, 1), 0))
+		rng.Shuffle(len(tests), func(i, j int) { tests[i], tests[j] = tests[j], tests[i] })
+		tests = tests[:100]
+	}
+	texts := distinctStatements(t, tests)
+	oracle := outlinetest.Start(t)
+	for _, text := range texts {
+		if difference := oracle.Check(text); difference != "" {
+			t.Errorf("%s: %.600q", difference, text)
+		}
+	}
+	t.Logf("%d statements, %d accepted, %d with tables compared", len(texts), oracle.Accepted, oracle.Compared)
 	if oracle.Compared < 100 {
 		t.Error("too few statements were compared")
 	}

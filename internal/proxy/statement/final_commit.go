@@ -17,7 +17,7 @@ type FinalCommit struct {
 // finalCommitOf accepts a procedure that is one DML statement or one transaction.
 func finalCommitOf(procedure *syntax.Statement) string {
 	isOutput := func(parameter sqltext.Tokens) bool { return parameter.Is(0, "out", "inout") }
-	if procedure.Unknown || slices.ContainsFunc(listAt(procedure.Tokens, procedure.DDL.Next), isOutput) {
+	if procedure.Unknown || procedure.Body() == nil || slices.ContainsFunc(listAt(procedure.Tokens, procedure.DDL.Next), isOutput) {
 		return ""
 	}
 	body := statementsOf(procedure.Body())
