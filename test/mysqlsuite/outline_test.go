@@ -23,10 +23,10 @@ func downloadedTests(t *testing.T) []Test {
 	return tests
 }
 
-func distinctStatements(t *testing.T, tests []Test) (texts []string) {
+func distinctStatements(t *testing.T, tests []Test, all bool) (texts []string) {
 	seen := map[string]bool{}
 	for _, test := range tests {
-		statements, err := test.Statements()
+		statements, err := test.readStatements(all)
 		if err != nil { // it includes a file whose name is computed
 			continue
 		}
@@ -51,7 +51,7 @@ func TestOutlinesAgreeWithServerOnRegressionSuite(t *testing.T) {
 		rng.Shuffle(len(tests), func(i, j int) { tests[i], tests[j] = tests[j], tests[i] })
 		tests = tests[:100]
 	}
-	texts := distinctStatements(t, tests)
+	texts := distinctStatements(t, tests, false)
 	oracle := outlinetest.Start(t)
 	for _, text := range texts {
 		if difference := oracle.Check(text); difference != "" {

@@ -23,7 +23,7 @@ import (
 func TestReadersOfStatementsDoNotPanic(t *testing.T) {
 	rng := rand.New(rand.NewPCG(testenv.Seed(t, 1), 0))
 	seen := map[string]bool{}
-	for _, text := range distinctStatements(t, downloadedTests(t)) {
+	for _, text := range distinctStatements(t, downloadedTests(t), true) {
 		tokens := sqltext.Tokenize(text, sqltext.Mode{})
 		if form := formOf(tokens); len(tokens) > 0 && (testenv.Long() || !seen[form]) {
 			seen[form] = true

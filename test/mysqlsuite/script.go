@@ -28,8 +28,11 @@ var otherEngine = regexp.MustCompile(`(?i)(engine\s*=?\s*)['"]?(myisam|memory|he
 // other than mysqltest. They are meant to run in order on one connection. The result omits
 // mysqltest's own commands, so it has no loops and no computed variables. Statements that
 // then fail are still useful, because they must fail in the same way on both servers.
-func (t Test) Statements() ([]string, error) {
-	r := scriptReader{dir: t.scripts.dir, delimiter: ";", variables: map[string]string{}}
+func (t Test) Statements() ([]string, error) { return t.readStatements(false) }
+
+// readStatements is like Statements. With all, it keeps those that are unsuitable for a client.
+func (t Test) readStatements(all bool) ([]string, error) {
+	r := scriptReader{dir: t.scripts.dir, delimiter: ";", variables: map[string]string{}, keepsAll: all}
 	err := r.read(t.file, 0)
 	return r.statements, err
 }
@@ -42,6 +45,7 @@ type scriptReader struct {
 	failing []int
 	// followsLarge adds the includes that are large enough to be tests themselves.
 	followsLarge bool
+	keepsAll     bool
 }
 
 func (r *scriptReader) read(file string, depth int) error {
@@ -73,6 +77,10 @@ func (r *scriptReader) read(file string, depth int) error {
 func (r *scriptReader) add(text string, depth int) error {
 	if mysqltestCommand.MatchString(text) {
 		return r.interpret(text, depth)
+	}
+	if r.keepsAll {
+		r.statements = append(r.statements, text)
+		return nil
 	}
 	lower := strings.ToLower(text)
 	unmet := slices.ContainsFunc(requirements, func(n requirement) bool { return n.pattern.MatchString(lower) })
