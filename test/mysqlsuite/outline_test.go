@@ -11,7 +11,6 @@ import (
 )
 
 func downloadedTests(t *testing.T) []Test {
-	testenv.OnlyFull(t)
 	suite, err := testtools.FetchRegression(t.Context(), install.Options{Progress: func(l string) { t.Log(l) }})
 	if err != nil {
 		t.Fatal(err)
@@ -45,6 +44,7 @@ func distinctStatements(t *testing.T, tests []Test, all bool) (texts []string) {
 
 // The long test takes every statement of the suite, and the other a random sample.
 func TestOutlinesAgreeWithServerOnRegressionSuite(t *testing.T) {
+	testenv.OnlyFull(t)
 	tests := downloadedTests(t)
 	if !testenv.Long() {
 		rng := rand.New(rand.NewPCG(testenv.Seed(t, 1), 0))

@@ -21,6 +21,7 @@ import (
 // A panic in a reader of logged statements would stop all members, again and again. The readers
 // therefore get each form of statement in the suite, whole and cut off at a random token.
 func TestReadersOfStatementsDoNotPanic(t *testing.T) {
+	testenv.OnlyFull(t)
 	rng := rand.New(rand.NewPCG(testenv.Seed(t, 1), 0))
 	seen := map[string]bool{}
 	for _, text := range distinctStatements(t, downloadedTests(t), true) {
