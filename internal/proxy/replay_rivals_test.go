@@ -94,7 +94,8 @@ func TestWriteIsReplayedOnlyWithTheSameInputs(t *testing.T) {
 	}
 }
 
-// In each of these cases, the given ID would make an upsert update another row, with the same response.
+// In each of these cases, the given ID would make an upsert update another row, with the same
+// response.
 func TestUpsertGetsNoIDThatAnotherRowHas(t *testing.T) {
 	n := startClaimingNodes(t)
 	const update = " ON DUPLICATE KEY UPDATE n = IFNULL(n, 0) + 1"
@@ -108,7 +109,8 @@ func TestUpsertGetsNoIDThatAnotherRowHas(t *testing.T) {
 		t.Error("the upsert has updated the rival's row")
 	}
 
-	// The reported ID is not a generated one, but that of the last row, and already is LAST_INSERT_ID().
+	// The reported ID is not a generated one, but that of the last row, and already is
+	// LAST_INSERT_ID().
 	conn, _ = n.connect(1, append(reset, "INSERT INTO r (u) VALUES (2)", "INSERT INTO r (id, u) VALUES (5, 5), (NULL, 1), (NULL, 2)"+update)...)
 	n.failOver()
 	if n.continues(conn) {

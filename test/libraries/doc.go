@@ -13,26 +13,29 @@
 //
 // # Services and migrations
 //
-// These programs are named KIND/LIBRARY/SETTINGS/NAME. KIND is service, migration, cursor for a service with
-// server-side cursors, or exclusive for one that locks the end of a table. SETTINGS ends with "tuned" if the
-// driver does not have its defaults. NUMBER is a new tenant.
+// These programs are named KIND/LIBRARY/SETTINGS/NAME. KIND is service, migration, cursor for a
+// service with server-side cursors, or exclusive for one that locks the end of a table. SETTINGS
+// ends with "tuned" if the driver does not have its defaults. NUMBER is a new tenant.
 //
 //	TENANT done RESULT   all that the application has seen, without the tenant, generated IDs and times
 //	TENANT failed ERROR  the program has ended with an exception
 //
-// A result can have an ID in the form "id(TABLE, ID)". It is compared as the name of the tenant's row with that ID.
+// A result can have an ID in the form "id(TABLE, ID)". It is compared as the name of the tenant's
+// row with that ID.
 //
 // A run never retries, sends the same commands unless something fails, and closes its connections at its end.
 //
 // A migration gets the empty database migration_TENANT. The other programs share the database that has the name of their
 // language. The language's schema.sql creates its tables, and seed.sql inserts the rows of the tenant {tenant}. In
-// both files, a line with only ";;" separates statements. Go, Node.js and Ruby have these files in testdata/shop.
-// Each table has the column tenant. A column whose values differ between equal runs has the comment 'varies', or
-// 'refers to TABLE' if it is compared as the name of the row with that ID.
+// both files, a line with only ";;" separates statements. Go, Node.js and Ruby have these files in
+// testdata/shop. Each table has the column tenant. A column whose values differ between equal runs
+// has the comment 'varies', or 'refers to TABLE' if it is compared as the name of the row with that
+// ID.
 //
-// Tenants must not wait for each other's locks, including gap locks. Under REPEATABLE READ, InnoDB can lock the end of a
-// table when it undoes an insert with a generated ID: at ROLLBACK TO, or when an upsert finds a row by a secondary
-// key. Such a program is exclusive, and each run gets the tables in a database of its own, exclusive_TENANT.
+// Tenants must not wait for each other's locks, including gap locks. Under REPEATABLE READ, InnoDB
+// can lock the end of a table when it undoes an insert with a generated ID: at ROLLBACK TO, or when
+// an upsert finds a row by a secondary key. Such a program is exclusive, and each run gets the
+// tables in a database of its own, exclusive_TENANT.
 //
 // # Transfers
 //

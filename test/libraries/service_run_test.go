@@ -133,7 +133,8 @@ func (s store) prepare(t *testing.T, runs []*serviceRun) {
 	}
 }
 
-// collect reads what runs have stored, resolves the IDs in their results, and drops their own databases.
+// collect reads what runs have stored, resolves the IDs in their results, and drops their own
+// databases.
 func (s store) collect(t *testing.T, runs []*serviceRun) {
 	states := map[*database]map[int]state{}
 	for d, tenants := range tenantsByDatabase(runs) {

@@ -16,7 +16,8 @@ import (
 // and of the migrations.
 const neighborDatabase = "neighbor"
 
-// writeInterval is the time between the writes to a table while the master changes and the runs end.
+// writeInterval is the time between the writes to a table while the master changes and the runs
+// end.
 const writeInterval = 2 * time.Second
 
 var (
@@ -80,7 +81,8 @@ func (w *writer) skipID(ctx context.Context) error {
 	return err
 }
 
-// check returns an error unless each row has the ID that the writer was told, and all of its updates.
+// check returns an error unless each row has the ID that the writer was told, and all of its
+// updates.
 func (w *writer) check(ctx context.Context) error {
 	var want, got state
 	for i, row := range w.rows {
@@ -106,8 +108,8 @@ type writers struct {
 	running sync.WaitGroup
 }
 
-// startWriters returns writers for the tables of those runs that use the shop, and for the neighbor's.
-// Each has inserted a row, and skipped an ID.
+// startWriters returns writers for the tables of those runs that use the shop, and for the
+// neighbor's. Each has inserted a row, and skipped an ID.
 func startWriters(t *testing.T, s store, runs []*serviceRun) *writers {
 	ws := &writers{stop: make(chan struct{})}
 	seen := map[string]bool{}

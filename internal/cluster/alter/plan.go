@@ -87,7 +87,8 @@ func mayBeInstant(d ddl.Statement) bool {
 func keepsRows(c ddl.Clause) bool {
 	switch c.Op {
 	case ddl.AddIndex:
-		// An index on an expression adds a hidden column, and the expression can fail for some rows.
+		// An index on an expression adds a hidden column, and the expression can fail for some
+		// rows.
 		parts := c.KeyParts()
 		return len(parts) > 0 && !slices.ContainsFunc(parts, func(p ddl.KeyPart) bool { return p.Column == "" })
 	case ddl.DropIndex:

@@ -256,8 +256,8 @@ func (p plainSet) refused(text *syntax.Statement, schema string) (reasons []stri
 	return reasons
 }
 
-// refusal examines one statement. The set temporary has the temporary tables that earlier statements
-// of the same text create, which are never encrypted; refusal adds to it.
+// refusal examines one statement. The set temporary has the temporary tables that earlier
+// statements of the same text create, which are never encrypted; refusal adds to it.
 func (p plainSet) refusal(s *syntax.Statement, schema string, temporary map[table.Name]bool) string {
 	d := s.DDL
 	if d == nil || d.Kind != ddl.Table {

@@ -37,7 +37,8 @@ var tokenReaders = []string{
 
 var (
 	importsSQL = regexp.MustCompile(`"` + module + `internal/(sql/|mysql/catalog)`)
-	// usesTokens matches the lexer's types and functions, and the ways to get tokens from other packages.
+	// usesTokens matches the lexer's types and functions, and the ways to get tokens from other
+	// packages.
 	usesTokens = regexp.MustCompile(`sqltext\.(Tokens?|Tokenize|Head|Lexer|NewLexer|Word|Quoted|String|Number|Symbol|End)\b|` +
 		`\.Tokens\b|\.Head\(|\.Verb\.Is\(|\.Parts\(\)`)
 )

@@ -28,7 +28,8 @@ const Schema = "test"
 type Oracle struct {
 	DB   *sql.DB // has one connection
 	Mode sqltext.Mode
-	// Accepted counts the statements without a syntax error, and Compared those that have opened tables.
+	// Accepted counts the statements without a syntax error, and Compared those that have opened
+	// tables.
 	Accepted, Compared int
 
 	t *testing.T
@@ -67,7 +68,8 @@ func (o *Oracle) Check(text string) string {
 		return ""
 	}
 	code := o.prepare(text)
-	// After any other error, the server may not have read the whole statement, or opened all tables.
+	// After any other error, the server may not have read the whole statement, or opened all
+	// tables.
 	if !slices.Contains([]uint16{0, errNotPreparable, errUnknownColumn, errUnknownRoutine}, code) {
 		return ""
 	}

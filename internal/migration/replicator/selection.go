@@ -59,9 +59,9 @@ func (c selection) together(tables ...ddl.Name) (selected bool, err error) {
 	return selected, nil
 }
 
-// definition returns a DDL or maintenance statement that affects only replicated objects. It reports
-// false if none of the objects that the statement names is replicated. A statement that names no
-// database or database object at all is kept unchanged.
+// definition returns a DDL or maintenance statement that affects only replicated objects. It
+// reports false if none of the objects that the statement names is replicated. A statement that
+// names no database or database object at all is kept unchanged.
 func (c selection) definition() (text string, keep bool, err error) {
 	switch d := c.ddl; {
 	case d.Unknown && d.Kind != "":

@@ -54,6 +54,6 @@ func (q Query) DDL() ddl.Statement {
 	return d
 }
 
-// Change returns the definitions that the statement may change. For the zero value, which stands for
-// an event that could not be read, that is all of them.
+// Change returns the definitions that the statement may change. For the zero value, which stands
+// for an event that could not be read, that is all of them.
 func (q Query) Change() schema.Change { return schema.ChangeOf(q.Text, q.Mode, q.Schema, q.ToUTF8) }

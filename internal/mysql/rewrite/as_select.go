@@ -8,9 +8,10 @@ import (
 	"github.com/phxsql/phxsql/internal/sql/syntax"
 )
 
-// Select is a SELECT without locks that stands in for a write or a locking read. Its parts keep their
-// hints, executable comments and parameters, since a literal can have another type than a parameter.
-// It calls the same functions as the original, so it is not necessarily free of side effects.
+// Select is a SELECT without locks that substitutes for a write or a locking read. Its parts keep
+// their hints, executable comments and parameters, since a literal can have another type than a
+// parameter. It calls the same functions as the original, so it is not necessarily free of side
+// effects.
 type Select struct {
 	Text string
 	// Parameters has, for each ? in Text, the position of that parameter in the original.
@@ -109,7 +110,8 @@ func newSelectBuilder(text string, mode sqltext.Mode, s *syntax.Statement) *sele
 	return b
 }
 
-// indexOf returns the position of a part of the statement, which must not be empty, among its tokens.
+// indexOf returns the position of a part of the statement, which must not be empty, among its
+// tokens.
 func (b *selectBuilder) indexOf(part sqltext.Tokens) int {
 	i, _ := slices.BinarySearchFunc(b.tokens, part[0].From, func(t sqltext.Token, from int) int { return t.From - from })
 	return i
@@ -125,7 +127,8 @@ func (b *selectBuilder) extent(part sqltext.Tokens) (from, to int) {
 	return from, to
 }
 
-// replaceVerb begins the SELECT with the common table expressions and the optimizer hints of an UPDATE or DELETE.
+// replaceVerb begins the SELECT with the common table expressions and the optimizer hints of an
+// UPDATE or DELETE.
 func (b *selectBuilder) replaceVerb(s *syntax.Statement) {
 	b.copy("", s.With)
 	b.out.WriteString("SELECT ")
@@ -135,8 +138,8 @@ func (b *selectBuilder) replaceVerb(s *syntax.Statement) {
 	b.out.WriteString("*")
 }
 
-// addValues selects expressions. It omits DEFAULT, and literals and parameters that stand alone, and
-// reports whether there is anything else.
+// addValues selects expressions. It omits DEFAULT, and literals and parameters that stand alone,
+// and reports whether there is anything else.
 func (b *selectBuilder) addValues(values []sqltext.Tokens) (found bool) {
 	for _, value := range values {
 		if len(value) == 0 {

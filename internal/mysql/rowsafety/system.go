@@ -16,9 +16,9 @@ import (
 )
 
 // CheckSystemSchema returns the error with which to refuse a sequence of statements, or nil if they
-// are allowed. It refuses a statement that changes the mysql schema, or that defines a stored program
-// or view that can change that schema. It also refuses a GRANT of a dynamic privilege that clients
-// cannot have.
+// are allowed. It refuses a statement that changes the mysql schema, or that defines a stored
+// program or view that can change that schema. It also refuses a GRANT of a dynamic privilege that
+// clients cannot have.
 func (s Session) CheckSystemSchema(statements ...*syntax.Statement) (refusal *wire.Error, err error) {
 	f := systemFinder{session: s, columns: map[schema.Name][]schema.Column{}}
 	f.sequence(statements, s.Schema)

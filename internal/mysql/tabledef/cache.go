@@ -94,8 +94,8 @@ func (c *Cache) ReadDependents(s Server, name table.Name) (*Dependents, error) {
 	return d, nil
 }
 
-// follow adds the children of parent to d, and returns them. The flag direct is set if parent is the
-// table that d describes.
+// follow adds the children of parent to d, and returns them. The flag direct is set if parent is
+// the table that d describes.
 func (c *Cache) follow(s Server, d *Dependents, parent table.Name, direct bool) ([]table.Name, error) {
 	children, err := s.Children(parent)
 	if err != nil {

@@ -105,8 +105,8 @@ func sourcesOf(create *syntax.Statement) []syntax.Name {
 // column, or takes all columns.
 func copiedBy(create *syntax.Statement) func(column sqltext.Token) bool {
 	query, all := create.Source, create.Source == nil || create.Unknown
-	// statement.NameOf treats all non-ASCII names as equal. Two spellings of the same non-ASCII name
-	// can differ in case and character set.
+	// statement.NameOf treats all non-ASCII names as equal. Two spellings of the same non-ASCII
+	// name can differ in case and character set.
 	named := map[statement.Name]bool{}
 	for i, t := range query {
 		all = all || t.Is("table") || (t.Is("*") && query.Is(i+1, "from", ","))

@@ -73,8 +73,8 @@ func outlinesOf(script *sqltext.Script) []*syntax.Statement {
 }
 
 // preferSyntaxError is like preferServerError, for a statement that the proxy cannot read. If the
-// server cannot read it either, the client gets that error. Several statements are not sent, because
-// the end of the unreadable one is uncertain.
+// server cannot read it either, the client gets that error. Several statements are not sent,
+// because the end of the unreadable one is uncertain.
 func preferSyntaxError(in *state.Inspection, script *sqltext.Script, i int, refusal *wire.Error) (*wire.Error, error) {
 	text := script.Text
 	if len(script.Statements) > 1 {

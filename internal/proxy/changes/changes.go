@@ -5,8 +5,8 @@
 //
 // Tables are identified by hashes of their schemas and names; see statement.Object. A transaction
 // whose tables are unknown, such as XA COMMIT, counts as a change of all tables. The package also
-// records which objects the most recent DDL statements have changed. If a table has changed, a replay
-// can have its rows looked up in the log; see Index.FirstChanged.
+// records which objects the most recent DDL statements have changed. If a table has changed, a
+// replay can have its rows looked up in the log; see Index.FirstChanged.
 package changes
 
 import (

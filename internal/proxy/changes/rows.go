@@ -46,7 +46,8 @@ func (x *Index) FirstChanged(reads []statement.PastRead) int {
 type lookup struct {
 	statement.PastRead
 	index int
-	// ancestors are the tables whose updates and deletions can cascade to the table without row events.
+	// ancestors are the tables whose updates and deletions can cascade to the table without row
+	// events.
 	ancestors []statement.Object
 	values    []valueSet // for each condition
 }

@@ -85,7 +85,8 @@ func (in *interval) showsIn(reads *statement.SnapshotReads) bool {
 	return in.renamesAny(reads.Tables) || in.index.search(lookups, in.through) != nil
 }
 
-// renamesAny reports whether a statement after the interval may have moved rows to one of the tables.
+// renamesAny reports whether a statement after the interval may have moved rows to one of the
+// tables.
 func (in *interval) renamesAny(tables []statement.Rows) bool {
 	isRead := func(t statement.Object) bool {
 		return slices.ContainsFunc(tables, func(rows statement.Rows) bool { return rows.Includes(t) })

@@ -8,7 +8,8 @@ import (
 	"github.com/phxsql/phxsql/internal/sql/syntax"
 )
 
-// joinedTables returns the tables that a multi-table UPDATE or DELETE joins. It returns nil for other statements.
+// joinedTables returns the tables that a multi-table UPDATE or DELETE joins. It returns nil for
+// other statements.
 func (s *Statement) joinedTables(o *syntax.Statement) (names []table.Name) {
 	if o.Unknown || (o.Kind != syntax.Update && o.Kind != syntax.Delete) || o.Main.Joined == 1 {
 		return nil

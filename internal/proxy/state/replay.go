@@ -200,7 +200,8 @@ func (r *Replay) repeatAll(conn Replayer, claim Claim) (err error) {
 	var unproved *plannedStep
 	for i, turn := range claim.Join(statements) {
 		p := &r.steps[i]
-		// The proof would overwrite these values. A step that reads them cannot set LAST_INSERT_ID().
+		// The proof would overwrite these values. A step that reads them cannot set
+		// LAST_INSERT_ID().
 		if err == nil && p.reads&(statement.ReadsRowCount|statement.ReadsDiagnostics) == 0 {
 			unproved, err = nil, r.proveID(conn, unproved)
 		}

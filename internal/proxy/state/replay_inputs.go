@@ -104,8 +104,9 @@ func unchanged(changes Changes, tables []statement.Rows, after uint64) bool {
 	return changes.FirstChanged(reads) < 0
 }
 
-// unlockedInputs returns the rows that a step may have stored data from without locking them, and the log
-// position of that data. The last result is false if the log cannot show a change of the inputs.
+// unlockedInputs returns the rows that a step may have stored data from without locking them, and
+// the log position of that data. The last result is false if the log cannot show a change of the
+// inputs.
 func (r *Replay) unlockedInputs(p *plannedStep) (rows []statement.Rows, position uint64, logged bool) {
 	if !p.stores || p.failed {
 		return nil, 0, true
@@ -118,8 +119,8 @@ func (r *Replay) unlockedInputs(p *plannedStep) (rows []statement.Rows, position
 	return rows, position, (logged || len(rows) == 0) && (r.isolation.locksGaps() || !p.access.Ignores)
 }
 
-// inputPosition returns the log position up to which a step has certainly seen all transactions. The
-// second result is false if it may also have seen changes that the log does not have.
+// inputPosition returns the log position up to which a step has certainly seen all transactions.
+// The second result is false if it may also have seen changes that the log does not have.
 func (r *Replay) inputPosition(p *plannedStep) (position uint64, logged bool) {
 	if r.isolation.locksGaps() { // any earlier step may have taken the snapshot
 		return r.steps[0].position, true

@@ -15,8 +15,8 @@ import (
 // server has reserved 20 to 22, and offers one value to row after row until one of them is stored.
 // So a has 20, and c has 21. With insert_id = 20, a replay makes the same offers.
 //
-// That is wrong if a row already has one of the offered values, because the upsert would then update
-// that row, and can even give the same response. Three checks exclude it:
+// That is wrong if a row already has one of the offered values, because the upsert would then
+// update that row, and can even give the same response. Three checks exclude it:
 //
 //   - The reported ID can be that of an existing row. So the replay must have stored a row with a
 //     generated value, which it cannot if the first value is taken; see proveID.
@@ -42,8 +42,9 @@ func (c *Command) mixedInsertOf(p *plannedStep, s *syntax.Statement, insert *sta
 	return m
 }
 
-// insertedByUpsert returns an upper bound for the rows that an upsert has inserted. A changed row counts twice
-// among the affected ones. With CLIENT_FOUND_ROWS, an unchanged one counts once, and as a duplicate.
+// insertedByUpsert returns an upper bound for the rows that an upsert has inserted. A changed row
+// counts twice among the affected ones. With CLIENT_FOUND_ROWS, an unchanged one counts once, and
+// as a duplicate.
 func insertedByUpsert(rows, affected, duplicates int64, ignores, foundRows bool) int64 {
 	found := duplicates
 	switch {

@@ -13,7 +13,8 @@ import (
 // transaction. Equal responses show that the move has not affected the earlier reads, but say
 // nothing about later ones. For example, a report reads the accounts, a payment commits, the master
 // changes, and the report then sums the payments. So the transaction keeps the list of the tables
-// that have changed between its two snapshots, and is lost at a statement that may read a changed row.
+// that have changed between its two snapshots, and is lost at a statement that may read a changed
+// row.
 
 // movedSnapshot stands for the commits that a replayed transaction's snapshot has gained.
 type movedSnapshot struct {

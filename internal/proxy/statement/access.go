@@ -29,11 +29,11 @@ type Access struct {
 	// Clock is set if it may call a function that reads the clock.
 	Clock bool
 
-	// Named has all tables, without conditions. Unlocked has the rows that it may read without locks,
-	// and NeedGaps those that are fully locked only from REPEATABLE READ upward.
+	// Named has all tables, without conditions. Unlocked has the rows that it may read without
+	// locks, and NeedGaps those that are fully locked only from REPEATABLE READ upward.
 	Named, Unlocked, NeedGaps []Rows
-	// Limited has the rows of a client's UPDATE or DELETE that it would lock if it had no LIMIT. They
-	// count as Unlocked, unless the statement can match only one row; see SelectsOneRow.
+	// Limited has the rows of a client's UPDATE or DELETE that it would lock if it had no LIMIT.
+	// They count as Unlocked, unless the statement can match only one row; see SelectsOneRow.
 	Limited []Rows
 	// Targets are the tables whose column defaults it may store, and those that a program updates.
 	Targets []Table
@@ -66,7 +66,8 @@ func AccessOf(s *syntax.Statement, b Bindings) Access {
 	return a
 }
 
-// accessOfProgram analyzes the definition of a routine, a trigger or a view. The tokens are those after its head.
+// accessOfProgram analyzes the definition of a routine, a trigger or a view. The tokens are those
+// after its head.
 func accessOfProgram(definition *syntax.Statement, body sqltext.Tokens, kind ddl.Kind) Access {
 	procedure := kind == ddl.Procedure
 	a := Access{Uncertain: IsUncertain(body) || (procedure && findKeyword(body, committingWords...) >= 0)}
@@ -150,7 +151,8 @@ func (a *Access) statement(s *syntax.Statement, reported bool, conditions *condi
 		if t.Role&syntax.Inserts != 0 || (t.Role&syntax.Updates != 0 && (!reported || assignsDefault)) {
 			a.Targets = append(a.Targets, Table{t.Schema, t.Name.Name})
 		}
-		// Another server's plan can reach a LIMIT with other rows, and a full-text search locks no gaps.
+		// Another server's plan can reach a LIMIT with other rows, and a full-text search locks no
+		// gaps.
 		escapesLocks := limit || fullText
 		switch changed := isChangeBlock(s, t.Block); {
 		case t.Role&syntax.Inserts != 0:
@@ -186,9 +188,9 @@ func isChangeBlock(s *syntax.Statement, b *syntax.QueryBlock) bool {
 	return b != nil && b == s.Main && (s.Kind == syntax.Update || s.Kind == syntax.Delete)
 }
 
-// locksAllTables reports whether a statement with a locking clause has no other query, and locks all
-// tables of that query. With OF, a clause covers only the tables that it lists. That list is not
-// examined, because an alias can be the name of another table.
+// locksAllTables reports whether a statement with a locking clause has no other query, and locks
+// all tables of that query. With OF, a clause covers only the tables that it lists. That list is
+// not examined, because an alias can be the name of another table.
 func locksAllTables(s *syntax.Statement) bool {
 	queries := 0
 	for _, b := range s.Blocks {
@@ -202,7 +204,8 @@ func locksAllTables(s *syntax.Statement) bool {
 	return queries == 1
 }
 
-// searchesText reports whether a statement may have a full-text search, apart from its nested statements.
+// searchesText reports whether a statement may have a full-text search, apart from its nested
+// statements.
 func searchesText(s *syntax.Statement) bool {
 	if len(s.Branches) == 0 {
 		return findKeyword(s.Tokens, "match") >= 0

@@ -56,7 +56,8 @@ func ConflictsInOneKey(definition sqltext.Tokens, insert *PlainInsert) bool {
 }
 
 // SelectsOneRow reports whether at most one row can satisfy the conditions, given the output of
-// SHOW CREATE TABLE. They must fix all columns of a unique key that has no prefix and no expression.
+// SHOW CREATE TABLE. They must fix all columns of a unique key that has no prefix and no
+// expression.
 func SelectsOneRow(definition sqltext.Tokens, where []Condition) bool {
 	clauses := listAt(definition, definition.Find(0, "("))
 	isFixed := func(part sqltext.Tokens) bool {

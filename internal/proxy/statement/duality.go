@@ -25,7 +25,8 @@ func withoutDualityTags(definition string, mode sqltext.Mode) (_ string, duality
 	return e.String(), duality
 }
 
-// dualityTables returns the tables of a JSON duality view, all of which a write through it can change.
+// dualityTables returns the tables of a JSON duality view, all of which a write through it can
+// change.
 func dualityTables(definition *syntax.Statement) (tables []Table) {
 	for t := range definition.AllTables(syntax.Reads) {
 		tables = append(tables, Table{t.Schema, t.Name.Name})

@@ -40,7 +40,8 @@ func statementsOf(s *syntax.Statement) []*syntax.Statement {
 	return []*syntax.Statement{s}
 }
 
-// isHarmlessDeclaration accepts declarations that call no function, and handlers that only roll back and exit.
+// isHarmlessDeclaration accepts declarations that call no function, and handlers that only roll
+// back and exit.
 func isHarmlessDeclaration(s *syntax.Statement) bool {
 	if s.Kind != syntax.Handler {
 		return s.Kind == syntax.Declare && len(s.Calls) == 0 && (s.Source != nil || len(s.Blocks) == 0)
@@ -53,7 +54,8 @@ func isHarmlessDeclaration(s *syntax.Statement) bool {
 	return s.Begins("declare", "exit", "handler", "for", "sqlexception") && len(handler.Condition) == 1 && len(body) == 1 && body[0].Begins("rollback")
 }
 
-// mayCommitOrReturn reports whether a statement, or one in its branches, may end the transaction or send rows.
+// mayCommitOrReturn reports whether a statement, or one in its branches, may end the transaction or
+// send rows.
 func mayCommitOrReturn(s *syntax.Statement) bool {
 	t := s.Tokens
 	switch {

@@ -74,7 +74,8 @@ func (f *flow) values(s sqltext.Tokens) {
 	}
 }
 
-// expressions records what a statement reads, and returns the user variables that it certainly assigns.
+// expressions records what a statement reads, and returns the user variables that it certainly
+// assigns.
 func (f *flow) expressions(outline *syntax.Statement) (assigned []string) {
 	s := outline.Tokens
 	f.values(s)

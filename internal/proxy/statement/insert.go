@@ -24,7 +24,8 @@ func PlainInsertOf(s *syntax.Statement) *PlainInsert {
 	return plainInsertOf(s)
 }
 
-// AsPlainInsert parses an INSERT or REPLACE as if it had no modifiers and no conflict handling. It can return nil.
+// AsPlainInsert parses an INSERT or REPLACE as if it had no modifiers and no conflict handling. It
+// can return nil.
 func AsPlainInsert(t sqltext.Tokens) *PlainInsert { return plainInsertOf(syntax.Parse(t)) }
 
 func plainInsertOf(s *syntax.Statement) *PlainInsert {
@@ -113,8 +114,8 @@ func (p *PlainInsert) Generates(column AutoIncrement) bool {
 	return p.rows != nil
 }
 
-// GeneratedRows returns the number of rows that leave the value of the column to the server, and the
-// highest value that any other row gives. The last result is false unless both are certain.
+// GeneratedRows returns the number of rows that leave the value of the column to the server, and
+// the highest value that any other row gives. The last result is false unless both are certain.
 func (p *PlainInsert) GeneratedRows(column AutoIncrement) (rows int, highest uint64, ok bool) {
 	if p.Generates(column) {
 		return p.Rows(), 0, p.rows != nil

@@ -12,9 +12,11 @@ import (
 
 // A statement that reads "FROM orders WHERE id = 7" depends only on the rows that have that ID. If
 // no transaction has changed such a row, before or after its change, then the statement finds the
-// same rows again, however busy the table is. That holds for any column, whether or not it is a key.
+// same rows again, however busy the table is. That holds for any column, whether or not it is a
+// key.
 
-// Rows stands for the rows of a table that satisfy all conditions. Without any, it is the whole table.
+// Rows stands for the rows of a table that satisfy all conditions. Without any, it is the whole
+// table.
 type Rows struct {
 	Object
 	Where []Condition

@@ -39,7 +39,8 @@ func isDictionarySchema(schema string) bool {
 	return IsSystemSchema(schema) && !strings.EqualFold(schema, "performance_schema")
 }
 
-// dictionary adds the definitions that a statement reads through the tables and routines of a system schema.
+// dictionary adds the definitions that a statement reads through the tables and routines of a
+// system schema.
 func (r *SnapshotReads) dictionary(s *syntax.Statement) {
 	tables := map[*syntax.QueryBlock]int{}
 	for _, t := range s.Tables {

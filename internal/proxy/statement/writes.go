@@ -86,7 +86,8 @@ func appendCallNames(names []Name, procedure bool, routine string) []Name {
 	return appendName(names, CallName(procedure, routine))
 }
 
-// writesOfProgram returns the effects and the sorted names of a routine or view, given its definition.
+// writesOfProgram returns the effects and the sorted names of a routine or view, given its
+// definition.
 func writesOfProgram(definition *syntax.Statement, afterName sqltext.Tokens) (Effects, []Name) {
 	w := writeScanner{program: true, blocks: [][]Table{nil}}
 	for _, s := range afterName.Parts() {
@@ -191,8 +192,8 @@ func enablesWrites(text string) bool {
 	return strings.Contains(text, "transaction_read_only") || strings.Contains(text, "transaction read write")
 }
 
-// write records the tables that a DML statement changes. If a multiple-table UPDATE assigns a column
-// without a qualifier, only the server knows its table.
+// write records the tables that a DML statement changes. If a multiple-table UPDATE assigns a
+// column without a qualifier, only the server knows its table.
 func (w *writeScanner) write(s *syntax.Statement) {
 	isUnqualified := func(a syntax.Assignment) bool { return a.Qualifier() == "" }
 	if s.Unknown || (s.Kind == syntax.Update && s.Main.Joined > 1 && slices.ContainsFunc(s.Assignments, isUnqualified)) {

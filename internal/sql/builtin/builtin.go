@@ -70,8 +70,8 @@ const (
 	// Unguarded marks a function with ReadsSession or ReadsServer that MySQL allows to fill a new
 	// column, although a replica then computes another value.
 	Unguarded
-	// Component marks a function that has moved to the component classic_hashing in MySQL 9.6. Every
-	// node installs that component.
+	// Component marks a function that has moved to the component classic_hashing in MySQL 9.6.
+	// Every node installs that component.
 	Component
 	// Keyword marks a word that is not a function, but that a parenthesis can follow, such as IN or
 	// the name of a type.

@@ -217,7 +217,8 @@ func (o oracle) checkSyntax(name, call string, traits builtin.Traits) {
 	}
 }
 
-// checkJudgment compares the traits with the places where the server refuses a call, or warns of it.
+// checkJudgment compares the traits with the places where the server refuses a call, or warns of
+// it.
 func (o oracle) checkJudgment(name, call string, traits builtin.Traits) {
 	const overlooked = builtin.ReadsSettings | builtin.ReadsVariables | builtin.ReadsRelease | builtin.ReadsStatistics
 	generated := o.code("CREATE TEMPORARY TABLE d.g (c LONGBLOB AS (" + call + ")) ENGINE = MyISAM")
@@ -248,7 +249,8 @@ func (o oracle) checkJudgment(name, call string, traits builtin.Traits) {
 	}
 }
 
-// otherSession returns a session that has another account, schema, history and time, and other settings.
+// otherSession returns a session that has another account, schema, history and time, and other
+// settings.
 func (o oracle) otherSession() *sql.DB {
 	db, err := sql.Open("mysql", "other@unix("+o.server.Socket+")/d")
 	if err != nil {

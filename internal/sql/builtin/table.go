@@ -3,8 +3,8 @@ package builtin
 // group is a list of functions with the same traits.
 type group struct {
 	traits Traits
-	// since is the first version that is known to have the functions, or zero if MySQL 8.4 has them.
-	// In an older server, each name refers to a stored function.
+	// since is the first version that is known to have the functions, or zero if MySQL 8.4 has
+	// them. In an older server, each name refers to a stored function.
 	since int
 	names string
 }

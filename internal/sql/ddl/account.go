@@ -22,7 +22,8 @@ func readAccount(s sqltext.Tokens, i int) (name AccountName, next int, ok bool) 
 	return name, next, (user.IsName() || user.Kind == sqltext.String) && !user.Is("current_user") && !s.Is(i+1, "(")
 }
 
-// definerClause returns the tokens of the DEFINER clause in the definition of a view or a stored program.
+// definerClause returns the tokens of the DEFINER clause in the definition of a view or a stored
+// program.
 func definerClause(text string, mode sqltext.Mode) sqltext.Tokens {
 	s := sqltext.Head(text, mode, headTokens)
 	s = s[:max(s.Object(), 0)]
@@ -43,13 +44,15 @@ func Definer(text string, mode sqltext.Mode) (name AccountName, ok bool) {
 // AccountStatement describes a CREATE, ALTER, DROP or RENAME of users or roles.
 type AccountStatement struct {
 	Verb Verb
-	// Unknown is set if the statement is of another kind, or can affect an account that it does not name.
+	// Unknown is set if the statement is of another kind, or can affect an account that it does not
+	// name.
 	Unknown bool
 	// Accounts lists the affected accounts. It can also have default roles.
 	Accounts []AccountName
 	// NewNames has the new name of each account in RENAME USER.
 	NewNames []AccountName
-	// ResetsFailedLogins is set if ALTER USER has ACCOUNT UNLOCK, FAILED_LOGIN_ATTEMPTS or PASSWORD_LOCK_TIME.
+	// ResetsFailedLogins is set if ALTER USER has ACCOUNT UNLOCK, FAILED_LOGIN_ATTEMPTS or
+	// PASSWORD_LOCK_TIME.
 	ResetsFailedLogins bool
 }
 

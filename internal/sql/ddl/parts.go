@@ -72,7 +72,8 @@ func (p KeyPart) Expression(text string) string {
 	return text[p.expression[0].From:p.expression[len(p.expression)-1].To()]
 }
 
-// KeyParts returns the parts of the index or foreign key that a clause adds, or nil if there are none.
+// KeyParts returns the parts of the index or foreign key that a clause adds, or nil if there are
+// none.
 func (c Clause) KeyParts() (parts []KeyPart) {
 	s := c.Definition
 	open := s.Find(0, "(")

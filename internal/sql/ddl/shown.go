@@ -39,7 +39,8 @@ type Key struct {
 	from, to int // the offsets of the preceding comma and of the clause's end
 }
 
-// ParseShownTable reads the output of SHOW CREATE TABLE, which must be in UTF-8 and without ANSI_QUOTES.
+// ParseShownTable reads the output of SHOW CREATE TABLE, which must be in UTF-8 and without
+// ANSI_QUOTES.
 func ParseShownTable(text string) ShownTable {
 	s := sqltext.Tokenize(text, sqltext.Mode{})
 	d := Parse(s)
@@ -48,7 +49,8 @@ func ParseShownTable(text string) ShownTable {
 	t.Tablespace = t.tablespace.At(len(t.tablespace) - 1).Value()
 	separator, end := d.Next, t.first
 	for _, c := range d.Clauses {
-		// A clause ends at the next separator, since an executable comment can end after its last token.
+		// A clause ends at the next separator, since an executable comment can end after its last
+		// token.
 		separator += len(c.Tokens) + 1
 		previous := end
 		end = len(text)

@@ -34,7 +34,8 @@ const (
 
 // Object is a database, or an object in one, that a statement names.
 type Object struct {
-	// Kind is ddl.Table for a statement on an index, and for RENAME TABLE even if it renames a view.
+	// Kind is ddl.Table for a statement on an index, and for RENAME TABLE even if it renames a
+	// view.
 	Kind   ddl.Kind
 	Action Action
 	// Name has only a schema if the object is a database. Otherwise, a part is empty if it is not

@@ -142,7 +142,8 @@ func ParseReference(child Name, columns []string, s sqltext.Tokens) ForeignKey {
 	}
 }
 
-// ColumnList returns the names in the parentheses that begin at token i, or nil if none begin there.
+// ColumnList returns the names in the parentheses that begin at token i, or nil if none begin
+// there.
 func ColumnList(s sqltext.Tokens, i int) (columns []string) {
 	for _, part := range listAt(s, i) {
 		columns = append(columns, part.At(0).Value())

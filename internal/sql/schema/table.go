@@ -36,8 +36,8 @@ type Column struct {
 
 	Type      string // for example "varchar(20)"
 	Collation string // empty for types without a collation
-	// Identifies is set for the columns of the primary key, or of the unique key on NOT NULL columns
-	// that the server uses in its place.
+	// Identifies is set for the columns of the primary key, or of the unique key on NOT NULL
+	// columns that the server uses in its place.
 	Identifies bool
 	// Expression is the expression of a generated column, or of an expression default. The text is
 	// not valid SQL, and its form depends on the server version.

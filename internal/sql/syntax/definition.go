@@ -43,7 +43,8 @@ func (p *parser) definition() bool {
 }
 
 // definitionHead returns the index of the next semicolon. For a stored program, it returns an
-// earlier index that is still after all names in the head, since its body can have further definitions.
+// earlier index that is still after all names in the head, since its body can have further
+// definitions.
 func (p *parser) definitionHead() int {
 	const longestHead = 256
 	end := p.at

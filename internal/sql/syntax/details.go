@@ -92,7 +92,8 @@ func (s *Statement) GlobalGrants(defaultSchema string) (privileges []string) {
 }
 
 // Mergeable reports whether the clauses of a view's definition allow the server to merge its query
-// into the statements that use it. Aggregate functions, which also prevent that, are not considered.
+// into the statements that use it. Aggregate functions, which also prevent that, are not
+// considered.
 func (s *Statement) Mergeable() bool {
 	b := s.Main
 	return b != nil && s.Tokens[:s.DDL.Keyword].Find(0, "temptable") < 0 &&

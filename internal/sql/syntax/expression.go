@@ -22,7 +22,8 @@ const (
 var clauseWords = strings.Fields(`where group having window order limit into union except intersect for lock with
 	on using join inner cross natural straight_join set`)
 
-// operatorWords are the keywords that an operand follows. A parenthesis after one does not begin a call.
+// operatorWords are the keywords that an operand follows. A parenthesis after one does not begin a
+// call.
 var operatorWords = strings.Fields(`and or xor not in exists between like regexp rlike div mod is case when then else
 	binary distinct all interval by from for where having on using leading trailing both as limit default return`)
 
@@ -68,7 +69,8 @@ func (p *parser) expression(stops stop) sqltext.Tokens {
 	return p.since(start)
 }
 
-// endsExpression reports whether the current word ends an expression that begins at the given index.
+// endsExpression reports whether the current word ends an expression that begins at the given
+// index.
 func (p *parser) endsExpression(stops stop, start int) bool {
 	t, next := p.tokens, p.at+1
 	if stops&atBody != 0 {

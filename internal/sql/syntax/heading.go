@@ -12,8 +12,9 @@ import (
 type Heading struct {
 	// Verb is the first word in lowercase, or "" if the text does not begin with a word.
 	Verb string
-	// Object is the keyword that completes the verb, in lowercase: "view" in CREATE OR REPLACE VIEW,
-	// "start" in XA START, and "to" in ROLLBACK WORK TO. For other statements, it is the second word.
+	// Object is the keyword that completes the verb, in lowercase: "view" in CREATE OR REPLACE
+	// VIEW, "start" in XA START, and "to" in ROLLBACK WORK TO. For other statements, it is the
+	// second word.
 	Object string
 	// IsDDL is set for a statement that package ddl reads, and Defines is the kind of its objects.
 	IsDDL   bool

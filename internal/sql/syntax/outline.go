@@ -43,7 +43,8 @@ const (
 // the statements in its branches; see All.
 type Statement struct {
 	Kind Kind
-	// Unknown is set if a part of the statement, or of a statement in its branches, could not be read.
+	// Unknown is set if a part of the statement, or of a statement in its branches, could not be
+	// read.
 	Unknown bool
 	// Ignore is set if a write has the modifier IGNORE.
 	Ignore bool
@@ -52,8 +53,9 @@ type Statement struct {
 	// With is the WITH clause that precedes the verb.
 	With sqltext.Tokens
 
-	// Tables has an element for each mention of a table, in the order of the text. It omits the names
-	// of common table expressions, the aliases that a DELETE lists, and the objects of privileges.
+	// Tables has an element for each mention of a table, in the order of the text. It omits the
+	// names of common table expressions, the aliases that a DELETE lists, and the objects of
+	// privileges.
 	Tables []Table
 	// Calls lists the calls of procedures and of functions, including built-in ones.
 	Calls []Routine
@@ -82,8 +84,9 @@ type Statement struct {
 
 // Branch is a sequence of nested statements.
 type Branch struct {
-	// Condition is empty for ELSE, and for a branch that is always entered. For the first branch of a
-	// CASE statement, it begins with the compared value. For REPEAT, it is the condition of UNTIL.
+	// Condition is empty for ELSE, and for a branch that is always entered. For the first branch of
+	// a CASE statement, it begins with the compared value. For REPEAT, it is the condition of
+	// UNTIL.
 	Condition sqltext.Tokens
 	Body      []*Statement
 }
@@ -160,7 +163,7 @@ func (a Assignment) Qualifier() string {
 	return a.Target.At(len(a.Target) - 3).Value()
 }
 
-// Position tells where a query block stands in its parent, or in the statement.
+// Position is the clause of its parent, or of the statement, that contains a query block.
 type Position uint8
 
 // The positions of a query block.
@@ -173,7 +176,8 @@ const (
 )
 
 // QueryBlock is one SELECT, TABLE, VALUES, UPDATE or DELETE. Its clauses exclude their keywords.
-// The clauses that follow a set operation or a parenthesized query belong to the last block of that.
+// The clauses that follow a set operation or a parenthesized query belong to the last block of
+// that.
 type QueryBlock struct {
 	// Parent is the enclosing block. It is nil if there is none, or if it begins later in the text.
 	Parent   *QueryBlock
@@ -213,7 +217,8 @@ func (s *Statement) walk(yield func(*Statement) bool) bool {
 	return true
 }
 
-// AllTables returns the mentions of tables that have one of the roles, including those in nested statements.
+// AllTables returns the mentions of tables that have one of the roles, including those in nested
+// statements.
 func (s *Statement) AllTables(roles Role) iter.Seq[Table] {
 	return func(yield func(Table) bool) {
 		for nested := range s.All() {

@@ -10,7 +10,8 @@ import (
 // nested more deeply is Unknown.
 const MaxDepth = 2000
 
-// TooDeep reports whether a text has more than MaxDepth levels of parentheses. It does not allocate.
+// TooDeep reports whether a text has more than MaxDepth levels of parentheses. It does not
+// allocate.
 func TooDeep(text string, mode sqltext.Mode) bool {
 	if strings.Count(text, "(") <= MaxDepth {
 		return false
@@ -154,7 +155,8 @@ func (p *parser) findGroups() {
 	}
 }
 
-// enclosesQuery reports whether the parenthesis at i encloses a query. The inner pairs must be known.
+// enclosesQuery reports whether the parenthesis at i encloses a query. The inner pairs must be
+// known.
 func (p *parser) enclosesQuery(i int) bool {
 	inner := p.groups[i+1]
 	if !inner.query {

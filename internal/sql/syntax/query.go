@@ -189,7 +189,8 @@ func (p *parser) joins() {
 	}
 }
 
-// joinCondition reads an ON or USING clause, or the end of an ODBC escape, and reports whether there is one.
+// joinCondition reads an ON or USING clause, or the end of an ODBC escape, and reports whether
+// there is one.
 func (p *parser) joinCondition() bool {
 	switch {
 	case p.tokens.Match(p.at, "on", "duplicate", "key"):

@@ -13,15 +13,16 @@ type Reference struct {
 	Schema, Name string
 	// Quoted is set if the last part of the name has quotes.
 	Quoted bool
-	// Own is set for the objects of the outermost DDL statement, and for the table of its trigger or index.
+	// Own is set for the objects of the outermost DDL statement, and for the table of its trigger
+	// or index.
 	Own bool
 
 	schema sqltext.Tokens // the token of Schema, if it is written
 }
 
 // References returns the databases, tables and stored objects that a statement and its nested
-// statements may refer to, apart from those in dynamic SQL. It extends MayName with the kinds of the
-// objects, and with the objects of DDL, GRANT, REVOKE and SHOW.
+// statements may refer to, apart from those in dynamic SQL. It extends MayName with the kinds of
+// the objects, and with the objects of DDL, GRANT, REVOKE and SHOW.
 func (s *Statement) References() []Reference {
 	var list references
 	for nested := range s.All() {
@@ -103,7 +104,8 @@ func (list *references) addPossible(s *Statement) {
 	}
 }
 
-// mayBeDatabase reports whether the unqualified name at token i stands where that of a database can.
+// mayBeDatabase reports whether the unqualified name at token i stands where that of a database
+// can.
 func mayBeDatabase(t sqltext.Tokens, i int) bool {
 	keyword := i - 1
 	for t.Is(keyword, "if", "not", "exists") {

@@ -16,8 +16,8 @@ import (
 )
 
 // grammar has the alternatives of each symbol. The first alternative ends the recursion. In an
-// alternative, <x> is a symbol, {x|y} a choice, $t a table that is read, $u and $v are the tables of a
-// write, and $a is a new alias. Each table has one row, and every condition is true.
+// alternative, <x> is a symbol, {x|y} a choice, $t a table that is read, $u and $v are the tables
+// of a write, and $a is a new alias. Each table has one row, and every condition is true.
 var grammar = map[string][]string{
 	"statement": {
 		"<query> {|FOR UPDATE|LOCK IN SHARE MODE|FOR SHARE SKIP LOCKED}", "<write>", "<write>",

@@ -79,7 +79,8 @@ func (s *Statement) Values() (values []string) {
 	return values
 }
 
-// TableOption returns the value of an option of CREATE TABLE or ALTER TABLE, given its lowercase name.
+// TableOption returns the value of an option of CREATE TABLE or ALTER TABLE, given its lowercase
+// name.
 func (s *Statement) TableOption(name string) (value string, ok bool) {
 	if s.DDL == nil {
 		return "", false

@@ -189,8 +189,8 @@ func (p *parser) deleteTargets() (targets []Name) {
 }
 
 // SoleTarget returns the table of the most common writes, "UPDATE t [alias] SET" and "DELETE FROM t
-// [alias] WHERE", without allocating an outline. The name lacks its schema. For any other statement,
-// ok is false.
+// [alias] WHERE", without allocating an outline. The name lacks its schema. For any other
+// statement, ok is false.
 func SoleTarget(s *sqltext.Statement) (table string, ok bool) {
 	rest := s.Rest
 	if !s.Verb.Is("update") && (!s.Verb.Is("delete") || !rest.Next().Is("from")) {

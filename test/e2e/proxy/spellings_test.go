@@ -158,7 +158,8 @@ func TestSpellingDoesNotChangeOutcome(t *testing.T) {
 	fixture.AwaitEqualData(t, c, ctx)
 }
 
-// checkNestingLimit sends a statement at the limit and beyond it, as a query and as a prepared statement.
+// checkNestingLimit sends a statement at the limit and beyond it, as a query and as a prepared
+// statement.
 func checkNestingLimit(t *testing.T, ctx context.Context, db *sql.DB) {
 	for depth, refused := range map[int]bool{syntax.MaxDepth: false, syntax.MaxDepth + 1: true} {
 		text := "UPDATE spelled.kept SET a = 1 WHERE ')' = " + strings.Repeat("(", depth) + "'('" + strings.Repeat(")", depth)

@@ -60,8 +60,8 @@ type programKey struct {
 	name  statement.Name
 }
 
-// ObserveChange removes from the guard's cache what a statement makes outdated. It must be called for
-// each statement in the log, including CREATE TABLE ... SELECT, before any server commits it.
+// ObserveChange removes from the guard's cache what a statement makes outdated. It must be called
+// for each statement in the log, including CREATE TABLE ... SELECT, before any server commits it.
 func (m *Master) ObserveChange(s journal.Statement) {
 	m.tables.observe(s.Query.Change(), s.GTID)
 	m.forgetDependents(s) // Observe does not see CREATE TABLE ... SELECT

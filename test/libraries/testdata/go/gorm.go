@@ -36,7 +36,8 @@ type Product struct {
 	Stock  int
 }
 
-// withGORM gives a program its own pool. GORM has its defaults, so it begins a transaction for each write.
+// withGORM gives a program its own pool. GORM has its defaults, so it begins a transaction for each
+// write.
 func withGORM(program func(*run, *gorm.DB) error) func(*run) error {
 	return func(r *run) error {
 		db, err := gorm.Open(mysql.Open(r.dsn), &gorm.Config{Logger: logger.Discard})

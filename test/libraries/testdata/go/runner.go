@@ -1,4 +1,5 @@
-// Runs the programs with GORM and golang-migrate. The comment of the package libraries describes the protocol.
+// Runs the programs with GORM and golang-migrate. The comment of the package libraries describes
+// the protocol.
 package main
 
 import (
